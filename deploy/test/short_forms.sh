@@ -3,7 +3,7 @@
 declare -grA LEFT_TO_LONG=(
     [cluster]='the proof that chaos and simulation find planted bugs; chaos with every kind of fault;
   most rounds of chaos, overload, damage and random input;
-  bodies of the worst shapes; the return of further resources; a year of submissions'
+  bodies of the worst shapes; the return of further resources; a lack of room at each write; a year of submissions'
     [sandbox]='repetitions without containers, in further languages and frameworks, and of the attacks in native
   sandboxes; a dead engine; grades in a backup; unit tests that hang for minutes; contests and forks without namespaces; all poor toolchains but one;
   slow comparisons with other tools; three benchmarks; the extra images; cgroup v2'

@@ -53,6 +53,9 @@ enum {
     F_CLOCK_OFFSET = 13, /* milliseconds, signed */
     F_CLOCK_RATE = 14,   /* of the wall clock, in millionths; 0: as it is */
     F_CLOCK_FROM = 15,   /* nanoseconds since 1970 from which on the rate counts */
+    F_LACK = 16,         /* the kind of calls that get ENOSPC for a while; see `enum lack` */
+    F_LACK_AFTER = 17,   /* how many of them succeed before */
+    F_REFUSALS = 18,     /* how many of them fail then */
 
     /* Counters. */
     F_CALLS = 32,       /* calls that change something on disk */
@@ -69,6 +72,9 @@ enum {
 
     F_FILTER = 128, /* 256 bytes: if there are any, only files whose path contains them are counted and have faults */
 };
+
+/* Calls that can lack room: writes; new names; syncs, on file systems that allocate late. */
+enum lack { BLOCKS = 1, INODES = 2, LATE_BLOCKS = 3 };
 
 #define CONTROL_SIZE 4096
 #define SECTOR 512
@@ -145,6 +151,11 @@ static int fail(int error) {
     count(F_FAULTS, 1);
     errno = error;
     return -1;
+}
+
+/* Counts a call that needs room, and returns whether it is refused. */
+static bool lacks(enum lack lack) {
+    return field(F_LACK) == lack && count(F_LACK_AFTER, -1) < 0 && count(F_REFUSALS, -1) >= 0;
 }
 
 /* --- Which files --- */
@@ -540,7 +551,7 @@ static bool exists(const char *path) {
 }
 
 static bool no_room(const char *path) {
-    return !is_filtered(path) && (field(F_FULL) || field(F_SPACE) == 1);
+    return !is_filtered(path) && (field(F_FULL) || field(F_SPACE) == 1 || lacks(INODES));
 }
 
 static int open_any(int at, const char *path, int flags, mode_t mode) {
@@ -626,7 +637,10 @@ int renameat2(int old_at, const char *old_path, int new_at, const char *new_path
     char from[PATH_MAX], to[PATH_MAX];
     if (!ours(old_at, old_path, from) || !ours(new_at, new_path, to))
         return (int)RAW(renameat2, old_at, old_path, new_at, new_path, flags);
-    if (!is_filtered(to)) step();
+    if (!is_filtered(to)) {
+        step();
+        if (lacks(INODES)) return fail(ENOSPC);
+    }
     pthread_mutex_lock(&lock);
     char *kept = keep_file(to);
     int result = (int)RAW(renameat2, old_at, old_path, new_at, new_path, flags);
@@ -681,7 +695,9 @@ int mkdir(const char *path, mode_t mode) { return mkdirat(AT_FDCWD, path, mode);
 static ssize_t allowed(const char *path, size_t length) {
     if (is_filtered(path) || length == 0) return (ssize_t)length;
     if (field(F_FAIL_WRITES)) return fail(EIO);
-    if (field(F_FULL)) return fail(ENOSPC);
+    if (field(F_FULL) || lacks(BLOCKS)) return fail(ENOSPC);
+    /* The last write before a lack of blocks is cut short. */
+    if (field(F_LACK) == BLOCKS && field(F_LACK_AFTER) == 0) length = (length + 1) / 2;
     if (field(F_SHORT_WRITES) && length > 1) {
         count(F_FAULTS, 1);
         length = (length + 1) / 2;
@@ -824,6 +840,7 @@ static int sync_any(int fd, bool data_only) {
         step();
         wait_like_a_slow_disk();
         if (field(F_FAIL_SYNCS)) return fail(EIO);
+        if (lacks(LATE_BLOCKS)) return fail(ENOSPC);
         if (field(F_IGNORE_SYNCS)) {
             count(F_FAULTS, 1);
             return 0;
@@ -852,6 +869,7 @@ int sync_file_range(int fd, off64_t offset, off64_t length, unsigned flags) {
         step();
         count(F_RANGE_SYNCS, 1);
         if (field(F_FAIL_SYNCS)) return fail(EIO);
+        if (lacks(LATE_BLOCKS)) return fail(ENOSPC);
     }
     return (int)RAW(sync_file_range, fd, offset, length, flags);
 }

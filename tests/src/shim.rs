@@ -33,6 +33,9 @@ const POWER_SEED: u64 = 12;
 const CLOCK_OFFSET: u64 = 13;
 const CLOCK_RATE: u64 = 14;
 const CLOCK_FROM: u64 = 15;
+const LACK: u64 = 16;
+const LACK_AFTER: u64 = 17;
+const REFUSALS: u64 = 18;
 const CALLS: u64 = 32;
 const SYNCS: u64 = 33;
 const WRITES: u64 = 34;
@@ -53,6 +56,23 @@ pub enum Fired {
     Killed,
     /// By a power loss, which drops unsynced data.
     PowerLost,
+}
+
+/// What a disk lacks, and so which calls it refuses with ENOSPC. Its free space does not show that,
+/// as with a quota, or if another program takes the room at the last moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lack {
+    /// Writes fail.
+    Blocks = 1,
+    /// New files, new directories and renames fail.
+    Inodes = 2,
+    /// Syncs fail, as on a file system that allocates late.
+    LateBlocks = 3,
+}
+
+impl Lack {
+    /// All kinds.
+    pub const ALL: [Self; 3] = [Self::Blocks, Self::Inodes, Self::LateBlocks];
 }
 
 /// Controls the shim of one process. The control and its faults persist when the process restarts.
@@ -168,6 +188,27 @@ impl Shim {
         self.set(SPACE, i64::from(bytes) + 1);
     }
 
+    /// Lets `after` calls succeed that need what the disk lacks, and refuses the next `refusals`.
+    /// Then the disk has room again.
+    pub fn lack(&self, lack: Lack, after: u32, refusals: u32) {
+        self.set(LACK, 0);
+        self.set(LACK_AFTER, after.into());
+        self.set(REFUSALS, refusals.into());
+        self.set(LACK, lack as i64);
+    }
+
+    /// Returns whether the last [lack](Self::lack) has refused a call.
+    #[must_use]
+    pub fn has_lacked(&self) -> bool {
+        self.get(LACK_AFTER) < 0
+    }
+
+    /// Returns whether the last [lack](Self::lack) has refused all its calls.
+    #[must_use]
+    pub fn is_lack_over(&self) -> bool {
+        self.get(REFUSALS) <= 0
+    }
+
     /// Makes writes fail.
     pub fn fail_writes(&self, fail: bool) {
         self.set(FAIL_WRITES, fail.into());
@@ -238,7 +279,7 @@ impl Shim {
 
     /// Removes all faults. Tracking of unsynced data stays as it is.
     pub fn clear(&self) {
-        for field in SYNC_DELAY..=CLOCK_FROM {
+        for field in SYNC_DELAY..=REFUSALS {
             self.set(field, 0);
         }
         self.only("");

@@ -9,6 +9,8 @@ use quorun_tests::{Client, Cluster, Executor, LONG, Plan, Shim, eventually, fail
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
+use super::resource_faults::room::names_its_need;
+
 /// Number of clients.
 const CLIENTS: usize = 6;
 /// Number of jobs that have to finish in each situation.
@@ -85,27 +87,20 @@ async fn a_follower(cluster: &Cluster) -> u64 {
     ids.find(|id| *id != leader).expect("a follower")
 }
 
-/// Fills the disk of a node. It must exit with the reason while the others continue, and recover
-/// once there is space.
+/// Fills the disk of a node. It must wait and say why while the others continue, and recover once
+/// there is space.
 async fn runs_full(cluster: &mut Cluster, id: u64, shim: &Shim, load: &Load) {
     shim.disk_full_after(ROOM);
-    let status = cluster.node(id).ends().await;
-    assert!(!status.success(), "node {id}: {status}");
-    assert!(shim.faults() > 0, "it has met the full disk");
-    let log = cluster.node(id).log();
-    let last = log.lines().last().unwrap_or_default();
-    assert!(
-        last.to_lowercase().contains("no space left"),
-        "node {id} says why it ends: {last}"
-    );
+    names_its_need(cluster.node(id), "No space left", "the log needs").await;
     load.goes_on("without the node whose disk is full").await;
     shim.clear();
-    cluster.node(id).restart().await;
+    let node = cluster.node(id);
+    eventually("the node is ready again", async || node.ready().await).await;
     load.goes_on("with all nodes again").await;
 }
 
 #[test]
-async fn full_disk_stops_node_without_loss() {
+async fn node_waits_for_full_disk_without_loss() {
     let mut cluster = Cluster::start(Plan::new(Executor::Process)).await;
     let mut shims = BTreeMap::new();
     for id in cluster.ids() {

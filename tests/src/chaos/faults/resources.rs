@@ -5,6 +5,9 @@ use std::time::{Duration, Instant};
 use super::{ActiveFault, FaultResult, TRIGGER_TIMEOUT};
 use crate::chaos::history::Invariant;
 
+/// Interval at which a fault looks whether it has taken effect.
+const PAUSE: Duration = Duration::from_millis(50);
+
 impl ActiveFault<'_> {
     pub(super) async fn slow_sync(&mut self) -> FaultResult {
         let id = self.any()?;
@@ -58,36 +61,36 @@ impl ActiveFault<'_> {
         }
     }
 
-    /// Fills the disk of a node. The node must exit with a message about it, and recover once there
-    /// is space.
+    /// Fills the disk of a node. The node must wait, and recover once there is space.
     pub(super) async fn disk_full(&mut self) -> FaultResult {
+        /// Time for which the disk stays full after it has refused a write.
+        const FULL_FOR: Duration = Duration::from_secs(2);
+
         let id = self.any()?;
         let reserved = self.reserve_one(id)?;
         let cluster = self.cluster();
         let shim = cluster.shim(id);
         self.injected_at = Some(Instant::now());
         let room = self.random.u32(..200_000);
+        let before = shim.faults();
         shim.disk_full_after(room);
-        let last = cluster.until_ended(id, TRIGGER_TIMEOUT).await;
-        let failed = shim.faults();
-        shim.clear();
-        if last.is_err() {
-            // The node may have continued without writing.
-            cluster.node(id).kill();
+        let deadline = Instant::now() + TRIGGER_TIMEOUT;
+        while shim.faults() == before && Instant::now() < deadline {
+            tokio::time::sleep(PAUSE).await;
         }
+        let last = cluster.until_ended(id, FULL_FOR).await;
+        let has_failed = shim.faults() > before;
+        shim.clear();
         self.back(&reserved).await?;
+
         match last {
-            Ok(line) if line.to_lowercase().contains("no space left") => {
-                Ok(format!("node {id} without room after {room} bytes: {line}"))
-            }
             Ok(line) => {
-                let what =
-                    format!("node {id} has ended without saying that its disk is full: {line}");
+                let what = format!("node {id} has ended on a full disk: {line}");
                 cluster.history.violated(Invariant::Processes, what.clone());
                 Ok(what)
             }
-            Err(_) if failed > 0 => Ok(format!("node {id} went on without room")),
-            Err(why) => Err(why),
+            Err(_) if has_failed => Ok(format!("node {id} without room after {room} bytes")),
+            Err(_) => Err(format!("node {id} has not written {room} bytes")),
         }
     }
 

@@ -46,7 +46,8 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     ("this node is sick", "nodes are made sick"),
     ("Input/output error", "a disk has failed"),
-    ("MiB left; free some", "a disk was full"),
+    ("free some, or lower --min-free-mb", "a disk was full"),
+    ("waits until its disk has room", "a disk was full"),
     ("the executor is not ready", "a container engine has failed"),
     (
         "a session leaves with its previous checkpoint",
@@ -132,7 +133,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "IOFlushed error: the log's writer has failed before",
-        "a disk was full",
+        "a disk has failed",
     ),
     (
         "sled-0.34.7/src/",

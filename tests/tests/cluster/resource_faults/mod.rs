@@ -2,6 +2,7 @@
 //! back. Without a restart, every node must become ready and run a job.
 
 mod reclaim;
+pub mod room;
 pub mod small_disks;
 mod switch;
 

@@ -7,6 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use quorun_tests::toolchains::program_behind;
 use quorun_tests::{Cluster, Plan};
+use rustix::fs::{FallocateFlags, fallocate};
 use tempfile::TempDir;
 
 pub fn can_mount() -> Result<(), String> {
@@ -30,7 +31,7 @@ impl SmallDisks {
     pub async fn start(plan: Plan, mib: u64) -> (Self, Cluster) {
         let directory = tempfile::tempdir().unwrap();
         let script = format!(
-            "for n in 1 2 3; do mkdir $n && mount -t tmpfs -o size={mib}m none $n || exit; done; echo mounted; exec cat"
+            "for n in 1 2 3; do mkdir $n && mount -t tmpfs -o size={mib}m,nr_inodes=4k none $n || exit; done; echo mounted; exec cat"
         );
         let mut command = Command::new("unshare");
         command
@@ -76,6 +77,35 @@ impl SmallDisks {
         let mut filler = File::create(self.path(node).join("filler")).unwrap();
         let error = io::copy(&mut io::repeat(1).take(1 << 30), &mut filler).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+    }
+
+    /// Takes the free space of a disk but for `mib`, at once.
+    pub fn leave(&self, node: u64, mib: u64) {
+        let filler = File::create(self.path(node).join("filler")).unwrap();
+        let mut length = 0;
+        let mut step = 1 << 30;
+        while step >= 4096 {
+            let disk = rustix::fs::statvfs(self.path(node)).unwrap();
+            let fits = disk.f_bavail * disk.f_frsize >= (mib << 20) + step;
+            if fits && fallocate(&filler, FallocateFlags::empty(), length, step).is_ok() {
+                length += step;
+            } else {
+                step /= 2;
+            }
+        }
+    }
+
+    /// Takes all free inodes of a disk.
+    pub fn take_inodes(&self, node: u64) {
+        let directory = self.path(node).join("inodes");
+        std::fs::create_dir(&directory).unwrap();
+        let create = |number: u32| File::create(directory.join(number.to_string())).err();
+        let error = (0..10_000).find_map(create).unwrap();
+        assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+    }
+
+    pub fn return_inodes(&self, node: u64) {
+        std::fs::remove_dir_all(self.path(node).join("inodes")).unwrap();
     }
 
     pub fn remove_filler(&self, node: u64) {

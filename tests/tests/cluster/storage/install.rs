@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;
 
 use quorun_consensus::{ClusterId, Handle, Member, Options};
-use quorun_tests::shim::{Fired, Shim};
+use quorun_harness::by_profile;
+use quorun_tests::shim::{Fired, Lack, Shim};
 use quorun_tests::{LONG, eventually, ports, say};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
@@ -241,6 +242,36 @@ fn power_loss_during_snapshot_install_is_recovered() {
         trials()
     ));
     assert!(undone > 0);
+}
+
+#[test]
+fn snapshot_is_installed_after_lack_of_room() {
+    let mut sender = Sender::new();
+    let mut trials = 0;
+    for lack in by_profile(&[Lack::Inodes][..], &Lack::ALL) {
+        for part in by_profile(&["/ledger/"][..], &["/snapshots", "/ledger"]) {
+            // Each call gets its turn, until an installation needs fewer.
+            for after in by_profile(2..3, 0..200) {
+                let receiver = sender.admit();
+                let shim = &receiver.place.shim;
+                shim.only(part);
+                shim.lack(*lack, after, 1 + after % 3);
+                let said = sender.bring_up(&receiver, true);
+                let what = format!("a lack of {lack:?} after {after} calls on {part}");
+                assert!(said.finished && said.resets > 0, "{what}: {said:?}");
+                sender.whole(&receiver, &what);
+                sender.put_out(&receiver);
+                if !shim.has_lacked() {
+                    break;
+                }
+                trials += 1;
+            }
+        }
+    }
+    say(&format!(
+        "{trials} lacks of room in a node that installs a snapshot: it has the same ledger"
+    ));
+    assert!(trials > 0);
 }
 
 #[test]
