@@ -292,6 +292,13 @@ pub struct RecallReply {
     pub settled: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OfferSnapshotRequest {
+    #[prost(uint64, tag = "1")]
+    pub bytes: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OfferSnapshotReply {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ConfirmTermRequest {
     #[prost(uint64, tag = "1")]
     pub term: u64,
@@ -992,6 +999,32 @@ pub mod consensus_client {
             req.extensions_mut().insert(GrpcMethod::new("quorun.v1.Consensus", "Vote"));
             self.inner.unary(req, path, codec).await
         }
+        /// Fails with RESOURCE_EXHAUSTED if the receiver has no room for a snapshot. A leader asks this
+        /// before it sends one. Versions before 2.0 do not have this call.
+        pub async fn offer_snapshot(
+            &mut self,
+            request: impl tonic::IntoRequest<super::OfferSnapshotRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::OfferSnapshotReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorun.v1.Consensus/OfferSnapshot",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorun.v1.Consensus", "OfferSnapshot"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Transfers a whole snapshot in bounded chunks. The first chunk contains the header.
         pub async fn install_snapshot(
             &mut self,
@@ -1268,6 +1301,15 @@ pub mod consensus_server {
             &self,
             request: tonic::Request<super::VoteRequest>,
         ) -> std::result::Result<tonic::Response<super::VoteReply>, tonic::Status>;
+        /// Fails with RESOURCE_EXHAUSTED if the receiver has no room for a snapshot. A leader asks this
+        /// before it sends one. Versions before 2.0 do not have this call.
+        async fn offer_snapshot(
+            &self,
+            request: tonic::Request<super::OfferSnapshotRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::OfferSnapshotReply>,
+            tonic::Status,
+        >;
         /// Transfers a whole snapshot in bounded chunks. The first chunk contains the header.
         async fn install_snapshot(
             &self,
@@ -1504,6 +1546,51 @@ pub mod consensus_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = VoteSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorun.v1.Consensus/OfferSnapshot" => {
+                    #[allow(non_camel_case_types)]
+                    struct OfferSnapshotSvc<T: Consensus>(pub Arc<T>);
+                    impl<
+                        T: Consensus,
+                    > tonic::server::UnaryService<super::OfferSnapshotRequest>
+                    for OfferSnapshotSvc<T> {
+                        type Response = super::OfferSnapshotReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::OfferSnapshotRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Consensus>::offer_snapshot(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = OfferSnapshotSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -88,6 +88,13 @@ impl v1::consensus_server::Consensus for Peer {
         unused()
     }
 
+    async fn offer_snapshot(
+        &self,
+        _: Request<v1::OfferSnapshotRequest>,
+    ) -> Result<Response<v1::OfferSnapshotReply>, Status> {
+        unused()
+    }
+
     async fn install_snapshot(
         &self,
         _: Request<Streaming<v1::SnapshotChunk>>,

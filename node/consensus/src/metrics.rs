@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
 use quorun_ledger::{Counters, StoreError};
 use quorun_metrics::{Histogram, Pace};
-use quorun_storage::LedgerStore;
+use quorun_storage::{LedgerStore, Room};
 use tokio::sync::watch;
 
 use crate::clock::{ClockReport, Clocks};
@@ -41,6 +41,8 @@ pub struct Metrics {
     /// Repairs of the ledger.
     pub repairs: Repairs,
     pub(crate) clocks: Arc<Clocks>,
+    /// Room on the disks of the log and of the ledger.
+    pub(crate) rooms: Vec<Room>,
 }
 
 impl Metrics {
@@ -61,7 +63,15 @@ impl Metrics {
             figures: Figures::default(),
             repairs: Repairs::default(),
             clocks,
+            rooms: Vec::new(),
         }
+    }
+
+    /// Returns what the disk lacks and how much is needed, while the log, the ledger or a snapshot
+    /// waits for room. Never waits for the disk.
+    #[must_use]
+    pub fn shortage(&self) -> Option<String> {
+        self.rooms.iter().find_map(Room::shortage)
     }
 
     /// Returns the clock state.

@@ -373,6 +373,7 @@ async fn open(
     let clocks = Arc::new(Clocks::new(options.id));
     let metrics = Arc::new(Metrics {
         syncs: log.pace(),
+        rooms: vec![log.room().clone(), ledger.room().clone()],
         ..Metrics::new(log.appends(), clocks.clone())
     });
 
@@ -538,6 +539,8 @@ impl Running {
     async fn end(self) -> Option<(LogStore, LedgerStore)> {
         self.server.abort();
         let (raft, log, ledger) = self.member?;
+        // Raft may be waiting for the log.
+        log.room().stop_waiting();
         if let Err(error) = raft.shutdown().await {
             tracing::warn!(node = self.id, %error, "raft has not ended as it should");
         }

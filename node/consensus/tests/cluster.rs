@@ -325,7 +325,8 @@ async fn one_slow_snapshot_suffices_under_load() {
     cluster.nodes[&leader].until("a purge", is_purged).await;
     link.close();
     let allow = link.allow();
-    allow(8 * BYTES_FOR_AN_ENTRY);
+    // The node creates a file when it has the first chunk, of 256 KiB.
+    allow(11 * BYTES_FOR_AN_ENTRY);
     cluster.start(AWAY).await;
     let received = snapshot_directory(&cluster.directory(AWAY));
     let deadline = Instant::now() + TIMEOUT;
@@ -647,6 +648,7 @@ async fn every_call_requires_the_secret() {
         refused!(consensus.stream_append(futures::stream::pending()));
         refused!(consensus.stream_propose(futures::stream::pending()));
         refused!(consensus.install_snapshot(futures::stream::pending()));
+        refused!(consensus.offer_snapshot(v1::OfferSnapshotRequest::default()));
         refused!(consensus.vote(v1::VoteRequest::default()));
         refused!(consensus.transfer_leader(v1::TransferLeaderRequest::default()));
         refused!(consensus.propose(v1::ProposeRequest::default()));

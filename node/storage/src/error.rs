@@ -1,6 +1,9 @@
 //! Errors of opening a data directory.
 
+use std::io;
 use std::path::PathBuf;
+
+use crate::room::is_full;
 
 /// Reason why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -41,6 +44,28 @@ pub enum Error {
     /// The disk or the data on it failed.
     #[error("{0}")]
     Failed(String),
+    /// The disk lacks room. The data is intact, and opening it can be tried again.
+    #[error("{0}")]
+    Full(String),
+}
+
+impl Error {
+    /// Returns the error for an operation that the host has refused.
+    pub(crate) fn of_io(operation: &str, error: &io::Error) -> Self {
+        let what = format!("{operation}: {error}");
+        if is_full(error) {
+            return Self::Full(what);
+        }
+        Self::Failed(what)
+    }
+
+    /// Separates a lack of room from all other outcomes, for [`Room::retry`](crate::Room::retry).
+    pub(crate) fn split_full<T>(result: Result<T, Self>) -> io::Result<Result<T, Self>> {
+        match result {
+            Err(Self::Full(what)) => Err(io::Error::new(io::ErrorKind::StorageFull, what)),
+            other => Ok(other),
+        }
+    }
 }
 
 /// Data on disk has a format that only a newer program version can read.
@@ -55,12 +80,12 @@ pub struct NewerFormat {
 
 impl NewerFormat {
     /// Wraps the versions in an I/O error, from which [`Self::of`] extracts them.
-    pub(crate) fn error(found: u8, known: u8) -> std::io::Error {
-        std::io::Error::new(std::io::ErrorKind::Unsupported, Self { found, known })
+    pub(crate) fn error(found: u8, known: u8) -> io::Error {
+        io::Error::new(io::ErrorKind::Unsupported, Self { found, known })
     }
 
     /// Extracts the versions from an I/O error made by [`Self::error`].
-    pub(crate) fn of(error: &std::io::Error) -> Option<Self> {
+    pub(crate) fn of(error: &io::Error) -> Option<Self> {
         error.get_ref()?.downcast_ref().copied()
     }
 }

@@ -10,7 +10,9 @@ use rustix::io::Errno;
 /// Interval at which a writer checks whether a full disk has room again.
 pub(crate) const ROOM_PAUSE: Duration = Duration::from_millis(200);
 /// Free space that a write needs beyond its own size, in bytes: a few of sled's segments.
-const MARGIN: u64 = 8 << 20;
+pub(crate) const MARGIN: u64 = 8 << 20;
+/// Number of free inodes that a write needs: those of a new database, several times over.
+pub(crate) const MIN_INODES: u64 = 32;
 
 /// Syncs a directory, which makes the names in it durable.
 pub(crate) fn sync_dir(path: &Path) -> io::Result<()> {
@@ -41,13 +43,31 @@ pub fn free_bytes(directory: &Path) -> io::Result<u64> {
     Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
-/// Returns whether a write of this size is expected to fail for lack of space.
+/// What a disk has too little of.
+pub(crate) enum Lack {
+    Blocks { free_bytes: u64 },
+    Inodes { free: u64 },
+}
+
+/// Returns the reason for which a write of this size is expected to fail, if there is one.
+pub(crate) fn lack(directory: &Path, bytes: u64) -> Option<Lack> {
+    let disk = rustix::fs::statvfs(directory).ok()?;
+    let free_bytes = disk.f_bavail.saturating_mul(disk.f_frsize);
+    // Some file systems report no blocks or no inodes at all.
+    if disk.f_blocks > 0 && free_bytes < bytes.saturating_add(MARGIN) {
+        return Some(Lack::Blocks { free_bytes });
+    }
+    if disk.f_files > 0 && disk.f_favail < MIN_INODES {
+        return Some(Lack::Inodes {
+            free: disk.f_favail,
+        });
+    }
+    None
+}
+
+/// Returns whether a write of this size is expected to fail for lack of blocks or inodes.
 pub(crate) fn lacks_room(directory: &Path, bytes: u64) -> bool {
-    // Some file systems report no blocks at all.
-    let disk = rustix::fs::statvfs(directory).ok();
-    disk.is_some_and(|disk| {
-        disk.f_blocks > 0 && disk.f_bavail.saturating_mul(disk.f_frsize) < bytes + MARGIN
-    })
+    lack(directory, bytes).is_some()
 }
 
 /// Returns whether an error means that a directory is gone, or that no more files can be opened. Both

@@ -17,9 +17,10 @@
 //!   reveals at the next start if the disk has lost any of it ([`Error::Damaged`]).
 //! - The ledger does not wait for the disk. It applies only entries that the log has on disk, and
 //!   the log keeps them until the ledger's files cover them.
-//! - On a full disk, both wait for room instead of writing. The ledger also waits for its directory and
-//!   for descriptors.
-//! - After a failed write, a store accepts nothing more, and the process must exit (`failure`).
+//! - Both wait for [`Room`] on a full disk, also if a write has already failed for lack of it. The ledger
+//!   also waits for its directory and for descriptors.
+//! - After any other failed write, a store accepts nothing more, and the process must exit
+//!   (`failure`).
 //! - A damaged ledger is no failure. It waits for its repair ([`LedgerStore::damage`]).
 //!
 //! # Other modules
@@ -38,6 +39,7 @@ mod history;
 mod ledger_store;
 mod log_store;
 mod restore;
+mod room;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod stores;
@@ -54,4 +56,5 @@ pub use ledger_store::{
 };
 pub use log_store::{Done, Location, LogRange, LogStore, READ_LIMIT};
 pub use restore::{RestoreTarget, Restored, Source, restore};
+pub use room::{Need, Room, is_full};
 pub use stores::{LostLedger, Stores, open, open_for_repair};

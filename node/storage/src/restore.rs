@@ -151,6 +151,8 @@ pub fn restore(source: Source, target: RestoreTarget) -> BoxFuture<'static, io::
                 (cluster.to_string(), replayed(old).await?)
             }
         };
+        // Somebody waits for this command, so a full disk is an error.
+        ledger.room().stop_waiting();
         let (node, closing) = (target.clone(), ledger.clone());
         let begun = blocking(move || begin(&ledger, &cluster, node)).await?;
         // Close the ledger even after a failure, so that nothing writes into the directory any more.
@@ -312,6 +314,7 @@ async fn begin_log(location: Location, position: LogId, leader: NodeId) -> io::R
         node: leader,
         committed: true,
     };
+    log.room().stop_waiting();
     let saved = log.save_vote(vote).await;
     let purged = log.purge(position);
     let closing = log.clone();
@@ -329,6 +332,7 @@ async fn replayed(directory: Location) -> io::Result<LedgerStore> {
     let (log, ledger) = blocking(move || stores::open(&location))
         .await?
         .map_err(of_source)?;
+    ledger.room().stop_waiting();
     let replayed = replay(&log, &ledger).await;
     blocking(move || {
         log.close();

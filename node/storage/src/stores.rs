@@ -1,10 +1,11 @@
 //! Opening of a data directory.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::error::Error;
 use crate::ledger_store::{LedgerMeta, LedgerStore};
 use crate::log_store::{Location, LogStore};
+use crate::room::{Need, Room};
 
 /// Opens the log and the ledger of a node, or creates them in an empty directory. Checks that they fit
 /// together and have everything that was acknowledged.
@@ -44,23 +45,27 @@ impl LostLedger {
     ///
     /// # Errors
     /// Returns an error if the log ends before the position, or the directory cannot be written.
-    pub fn with_stand_in(self, meta: LedgerMeta) -> Result<(LogStore, LedgerStore), Error> {
-        let ledger = LedgerStore::stand_in(&self.data_dir, meta, &self.cause).map_err(|error| {
-            let directory = self.data_dir.display();
-            Error::Failed(format!("open the ledger in {directory}: {error}"))
+    pub fn with_stand_in(self, meta: &LedgerMeta) -> Result<(LogStore, LedgerStore), Error> {
+        let ledger = with_room(&self.data_dir, || {
+            let operation = format!("open the ledger in {}", self.data_dir.display());
+            LedgerStore::stand_in(&self.data_dir, meta.clone(), &self.cause)
+                .map_err(|error| Error::of_io(&operation, &error))
         });
         pair(self.log, ledger)
     }
 }
 
-/// Does the same as [`open`], for a caller that can repair a damaged ledger.
+/// Does the same as [`open`], for a caller that can repair a damaged ledger. Waits while the disk
+/// has no room.
 ///
 /// # Errors
 /// Returns an error if the directory belongs to another node or is in use, or if its log is damaged.
 pub fn open_for_repair(location: &Location) -> Result<Stores, Error> {
-    let log = LogStore::open(location)?;
     let data_dir = location.data_dir.clone();
-    match LedgerStore::open(&data_dir, Some(log.range())) {
+    let log = with_room(&data_dir, || LogStore::open(location))?;
+    match with_room(&data_dir, || {
+        LedgerStore::open(&data_dir, Some(log.range()))
+    }) {
         // A log without a vote beside a used ledger was lost itself.
         Err(Error::Damaged { what, .. }) if log.range().voted => {
             Ok(Stores::LedgerLost(LostLedger {
@@ -72,6 +77,12 @@ pub fn open_for_repair(location: &Location) -> Result<Stores, Error> {
         }
         ledger => pair(log, ledger).map(|(log, ledger)| Stores::Open(log, ledger)),
     }
+}
+
+/// Calls `open` until it does not lack room. To the next call, a failed one looks like a crash.
+fn with_room<T>(data_dir: &Path, open: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
+    let opened = Room::of(data_dir).retry(Need::START, || Error::split_full(open()));
+    opened.unwrap_or_else(|error| Err(Error::Full(error.to_string())))
 }
 
 /// Ties a log to its ledger. Closes both if they do not fit together.

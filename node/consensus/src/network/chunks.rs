@@ -1,12 +1,11 @@
 //! Snapshots as streams of chunks.
 
-use std::fs::File;
 use std::io::{self, Write as _};
-use std::path::Path;
+use std::path::PathBuf;
 
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use quorun_proto::v1;
-use quorun_storage::{SnapshotReader, blocking};
+use quorun_storage::{Need, Received, Room, SnapshotReader, blocking, is_full};
 use tonic::Status;
 
 /// Returns the chunks of a snapshot. The first one has the header.
@@ -27,16 +26,33 @@ pub(crate) fn read(
     stream::iter([Ok(first)]).chain(rest)
 }
 
-/// Writes the chunks of a snapshot to a file. Returns once the file is synced.
+/// Returns the need of a snapshot of this size, in bytes.
+const fn need(bytes: u64) -> Need {
+    Need {
+        part: "a snapshot",
+        bytes,
+    }
+}
+
+/// Returns an error unless the disk has room for a snapshot of this size, in bytes.
+pub(crate) async fn check_room(room: &Room, bytes: u64) -> Result<(), Status> {
+    let room = room.clone();
+    let checked = blocking(move || room.check(need(bytes))).await;
+    checked
+        .and_then(|checked| checked)
+        .map_err(|error| Status::resource_exhausted(error.to_string()))
+}
+
+/// Writes the chunks of a snapshot to files whose paths begin with `stem`. Returns once they are
+/// synced.
 pub(crate) async fn receive(
-    path: &Path,
+    stem: PathBuf,
+    room: &Room,
     mut chunks: impl Stream<Item = Result<v1::SnapshotChunk, Status>> + Unpin,
     bytes: u64,
-) -> Result<(), Status> {
+) -> Result<Received, Status> {
     let failed = |error: io::Error| Status::internal(format!("keep the snapshot: {error}"));
-    let path = path.to_owned();
-    let created = blocking(move || File::create(path)).await;
-    let mut file = created.and_then(|file| file).map_err(failed)?;
+    let mut files = Received::at(stem);
     let mut received = 0;
     while let Some(chunk) = chunks.try_next().await? {
         if crc32fast::hash(&chunk.data) != chunk.crc32 {
@@ -46,15 +62,21 @@ pub(crate) async fn receive(
         if received > bytes {
             return Err(Status::invalid_argument("more chunks than were announced"));
         }
-        let written = blocking(move || {
-            file.write_all(&chunk.data)?;
-            io::Result::Ok(file)
+        let room = room.clone();
+        let written = blocking(move || match files.write_all(&chunk.data) {
+            Ok(()) => Ok(files),
+            Err(error) => {
+                if is_full(&error) {
+                    room.note_refusal(need(bytes), &error);
+                }
+                Err(error)
+            }
         });
-        file = written.await.and_then(|file| file).map_err(failed)?;
+        files = written.await.and_then(|files| files).map_err(failed)?;
     }
     if received < bytes {
         return Err(Status::data_loss("fewer chunks than were announced"));
     }
-    let synced = blocking(move || file.sync_all()).await;
-    synced.and_then(|synced| synced).map_err(failed)
+    room.note_success(need(bytes));
+    Ok(files)
 }

@@ -23,9 +23,9 @@ use quorun_proto::v1;
 use quorun_storage::{ClusterId, History, LedgerSnapshot, Member, SnapshotReader};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Status;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Status};
 
 use super::MAX_MESSAGE;
 use super::append::HeartbeatStream;
@@ -464,6 +464,20 @@ impl NetSnapshot<TypeConfig> for Connection {
         };
         let meta = snapshot.snapshot.meta().clone();
         let contents = snapshot.snapshot.reader().map_err(failed)?;
+        let mut cancel = std::pin::pin!(cancel);
+        let offer = v1::OfferSnapshotRequest {
+            bytes: contents.length(),
+        };
+        tokio::select! {
+            reply = client.offer_snapshot(offer) => match reply {
+                Err(status) if status.code() != Code::Unimplemented => {
+                    return Err(unreachable_peer(&status).into());
+                }
+                _ => {}
+            },
+            closed = &mut cancel => return Err(StreamingError::Closed(closed)),
+        }
+
         let mut header = conversions::snapshot_header_to_proto(&vote, meta, contents.length());
         header.history = self.history.terms();
         let (chunks, outgoing) = mpsc::channel(CHUNKS);

@@ -28,8 +28,8 @@ use std::time::Duration;
 use quorun_model::NodeId;
 use quorun_proto::v1;
 use quorun_storage::{
-    LedgerMeta, LedgerSnapshot, LedgerStore, Member, Received, SnapshotReader, blocking, failure,
-    free_bytes, next_index, snapshot_directory,
+    LedgerMeta, LedgerSnapshot, LedgerStore, Member, SnapshotReader, blocking, failure, next_index,
+    snapshot_directory,
 };
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -182,24 +182,18 @@ impl Repairer {
         let offer = Offer::ask(&self.peers, id, member, wanted).await?;
         let end = next_index(offer.meta.applied.as_ref());
 
-        // The copy is received, and then unpacked.
-        let needed = offer.bytes.saturating_mul(2).saturating_add(RESERVE);
-        let directory = self.guard.data_dir.clone();
-        if blocking(move || free_bytes(&directory)).await?? < needed {
-            return Err(io::Error::other(format!(
-                "its copy needs {} MiB of free space here",
-                needed >> 20
-            )));
-        }
+        let room = self.guard.ledger.room().clone();
+        let checked = chunks::check_room(&room, offer.bytes.saturating_add(RESERVE)).await;
+        checked.map_err(|status| refused(&status))?;
 
         self.copies += 1;
         let name = format!("{}.repair", self.copies);
-        let received = Received::at(snapshot_directory(&self.guard.data_dir).join(name));
+        let stem = snapshot_directory(&self.guard.data_dir).join(name);
         let chunks = offer.chunks.timeout(TIMEOUT).map(|chunk| {
             chunk.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("the copy has stalled")))
         });
-        let stored = chunks::receive(received.path(), Box::pin(chunks), offer.bytes).await;
-        stored.map_err(|status| refused(&status))?;
+        let received = chunks::receive(stem, &room, Box::pin(chunks), offer.bytes).await;
+        let received = received.map_err(|status| refused(&status))?;
         let snapshot = blocking(|| LedgerSnapshot::open_received(received, offer.meta)).await??;
 
         self.log_reaches(end).await?;

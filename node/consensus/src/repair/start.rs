@@ -45,7 +45,7 @@ pub(crate) async fn open_stores(
             what: format!("{}, and no node of --peers has a copy", lost.cause),
         }));
     };
-    let stores = blocking(move || lost.with_stand_in(meta)).await;
+    let stores = blocking(move || lost.with_stand_in(&meta)).await;
     Ok(stores.map_err(|error| Error::storage(&error))??)
 }
 

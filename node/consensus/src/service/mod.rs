@@ -103,7 +103,7 @@ impl Service {
 
     async fn install(
         &self,
-        received: Arc<Received>,
+        received: Received,
         vote: Vote,
         meta: SnapshotMeta,
     ) -> Result<v1::SnapshotReply, Status> {
@@ -172,6 +172,15 @@ impl v1::consensus_server::Consensus for Service {
         }))
     }
 
+    async fn offer_snapshot(
+        &self,
+        request: Request<v1::OfferSnapshotRequest>,
+    ) -> Result<Response<v1::OfferSnapshotReply>, Status> {
+        self.admit(&request)?;
+        chunks::check_room(self.guard.ledger.room(), request.into_inner().bytes).await?;
+        Ok(Response::new(v1::OfferSnapshotReply {}))
+    }
+
     async fn install_snapshot(
         &self,
         request: Request<Streaming<v1::SnapshotChunk>>,
@@ -186,16 +195,19 @@ impl v1::consensus_server::Consensus for Service {
             header.ok_or_else(|| Status::invalid_argument("a snapshot without header"))?;
         let history = std::mem::take(&mut header.history);
         let bytes = header.bytes;
+        // Older leaders send a snapshot without an offer.
+        let room = self.guard.ledger.room();
+        chunks::check_room(room, bytes).await?;
         let (vote, meta) = conversions::snapshot_header_from_proto(header)?;
         self.check_history(&vote, meta.last_log_id, history)?;
         let number = self.received.fetch_add(1, Ordering::Relaxed);
-        let received = Received::at(self.snapshots.join(format!("{number}.receiving")));
+        let stem = self.snapshots.join(format!("{number}.receiving"));
         tracing::info!(
             last = meta.last_log_id.map_or(0, |id: LogId| id.index),
             bytes,
             "receiving a snapshot"
         );
-        chunks::receive(received.path(), chunks, bytes).await?;
+        let received = chunks::receive(stem, room, chunks, bytes).await?;
         self.install(received, vote, meta).await.map(Response::new)
     }
 

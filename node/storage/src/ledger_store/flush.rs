@@ -17,6 +17,7 @@ use super::{LedgerMeta, LedgerStore, closed, is_damage, value_chunks};
 use crate::blocking::blocking;
 use crate::entry::next_index;
 use crate::files;
+use crate::room::{Need, is_full};
 
 /// Memtable size at which it is written as an SSTable, in bytes. It bounds the memory that the
 /// memtable takes and the changes that are applied again after a crash.
@@ -165,12 +166,14 @@ impl LedgerStore {
         writer.finish(number, hidden)
     }
 
-    /// Calls `write` again if the directory or the descriptors have gone while it ran. No check before
-    /// a write can rule that out.
+    /// Calls `write` again if the room, the directory or the descriptors have gone while it ran. No
+    /// check before a write can rule that out.
     pub(super) fn retry_if_unavailable<T>(
         &self,
         mut write: impl FnMut() -> io::Result<T>,
     ) -> io::Result<T> {
+        let need = self.need();
+        let mut write = || self.inner.room.retry(need, &mut write);
         for _ in 0..MAX_RETRIES {
             match write() {
                 Err(error) if files::is_unavailable(&error) => {
@@ -203,19 +206,29 @@ impl LedgerStore {
     }
 
     /// Returns an error if the memtable cannot be written now: the disk has no room, the directory is
-    /// gone, or the process may open no more files. A flush that fails ends the node.
+    /// gone, or the process may open no more files. A flush would wait then.
     pub fn check_disk(&self) -> io::Result<()> {
         match manifest::check_directory(&self.inner.data_dir) {
             Err(error) if files::is_unavailable(&error) => return Err(error),
             // The flush reports any other error.
             _ => {}
         }
-        let needed = self.layers_of(|layers| layers.memtable.bytes());
-        if files::lacks_room(&self.inner.data_dir, needed.ok_or_else(closed)?) {
-            let what = "the disk of the data directory is full";
-            return Err(io::Error::new(io::ErrorKind::StorageFull, what));
+        if self.is_closed() {
+            return Err(closed());
         }
-        Ok(())
+        self.inner.room.check(self.need())
+    }
+
+    /// Returns the room for the next SSTable: that of the frozen memtable, or else of the current one.
+    fn need(&self) -> Need {
+        let bytes = self.layers_of(|layers| match &layers.frozen {
+            Some(frozen) => frozen.bytes(),
+            None => layers.memtable.bytes(),
+        });
+        Need {
+            part: "the ledger",
+            bytes: bytes.unwrap_or(0),
+        }
     }
 
     /// Returns when the memtable can be written, or the ledger is closed.
@@ -224,7 +237,8 @@ impl LedgerStore {
         while let Err(error) = self.check_disk()
             && !self.is_closed()
         {
-            if !std::mem::replace(&mut is_logged, true) {
+            // The check logs a lack of room.
+            if !is_full(&error) && !std::mem::replace(&mut is_logged, true) {
                 tracing::warn!(%error, "the ledger waits until it can be written");
             }
             std::thread::sleep(files::ROOM_PAUSE);

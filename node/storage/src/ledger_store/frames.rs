@@ -9,11 +9,14 @@ use rustix::io::Errno;
 pub(super) const FRAME: usize = 64 * 1024;
 /// Upper bound of the size of a body, in bytes. Frames stay far below it: they are complete at
 /// [`FRAME`] bytes, and keys and values are small.
-const MAX_FRAME: usize = 1 << 20;
+pub(super) const MAX_FRAME: usize = 1 << 20;
+
+/// Size of the length and the CRC-32 before a body, in bytes.
+pub(super) const HEAD: usize = 8;
 
 /// Returns the size of the frame of a body, in bytes.
 pub(super) const fn length(body: &[u8]) -> u64 {
-    8 + body.len() as u64
+    (HEAD + body.len()) as u64
 }
 
 pub(super) struct FrameWriter<W>(pub(super) W);
@@ -35,7 +38,7 @@ pub(super) struct FrameReader<R>(pub(super) R);
 impl<R: io::Read> FrameReader<R> {
     /// Reads the next frame and returns its body.
     pub(super) fn read(&mut self) -> io::Result<Vec<u8>> {
-        let mut head = [0; 8];
+        let mut head = [0; HEAD];
         self.0.read_exact(&mut head).map_err(cut_short)?;
         let (length, crc) = head.split_at(4);
         let length = length.iter().fold(0, |n, byte| n << 8 | usize::from(*byte));

@@ -76,6 +76,7 @@ pub use self::state_hashes::ends_group;
 use crate::cluster::Member;
 use crate::entry::LogId;
 use crate::failure;
+use crate::room::Room;
 
 /// Bytes written to the ledger or to the log since the newest snapshot at which the next one is due.
 /// A snapshot allows the log to be purged.
@@ -96,6 +97,7 @@ pub struct LedgerStore {
 #[derive(Debug)]
 struct Inner {
     data_dir: PathBuf,
+    room: Room,
     current: RwLock<Current>,
     /// The manifest as it is on disk. Locked while the manifest and the layers change together.
     manifest: Mutex<Manifest>,
@@ -211,6 +213,12 @@ impl LedgerStore {
         self.inner.failure.subscribe()
     }
 
+    /// Returns the room on the ledger's disk.
+    #[must_use]
+    pub fn room(&self) -> &Room {
+        &self.inner.room
+    }
+
     /// Returns a receiver of the index after the last entry that the SSTables cover. The log may
     /// purge the entries below it.
     pub(crate) fn covered(&self) -> watch::Receiver<u64> {
@@ -248,6 +256,7 @@ impl LedgerStore {
 
     /// Writes the memtable as an SSTable and closes the ledger. Later reads fail.
     pub fn close(&self) {
+        self.inner.room.stop_waiting();
         // An SSTable or a snapshot in progress may take long. It is aborted below, and the next
         // start applies the log again.
         let idle = self.inner.flushing.try_lock();
@@ -266,6 +275,7 @@ impl LedgerStore {
     pub fn abandon(&self) {
         let layers = self.inner.current.write().layers.take();
         drop(layers);
+        self.inner.room.stop_waiting();
         self.inner.full.notify_one();
         // Work in progress fails at its next step. Once it has released the locks, it holds no
         // files open either.

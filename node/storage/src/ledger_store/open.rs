@@ -19,6 +19,7 @@ use super::{Current, Inner, LedgerMeta, LedgerStore, Written, frames, snapshot, 
 use crate::entry::next_index;
 use crate::error::{Error, NewerFormat};
 use crate::log_store::LogRange;
+use crate::room::Room;
 
 impl LedgerStore {
     /// Opens or creates the ledger, and removes the leftovers of a crash.
@@ -36,7 +37,7 @@ impl LedgerStore {
                 path: root.clone(),
                 what: error.to_string(),
             },
-            None => Error::Failed(format!("open the ledger in {}: {error}", root.display())),
+            None => Error::of_io(&format!("open the ledger in {}", root.display()), &error),
         };
         let purged = log.unwrap_or_default().purged;
         // Half-written files were never part of the ledger, and a full disk may need their space.
@@ -118,6 +119,7 @@ impl LedgerStore {
         Self {
             inner: Arc::new(Inner {
                 data_dir: data_dir.to_owned(),
+                room: Room::of(data_dir),
                 current: RwLock::new(Current {
                     layers: Some(Layers {
                         memtable: Memtable::default(),

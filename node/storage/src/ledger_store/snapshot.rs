@@ -20,14 +20,15 @@
 //!
 //! # Installing
 //!
-//! The SSTables are copied out of the received file, all pairs are verified, and a manifest that
+//! Each SSTable is [received](Received) into a file of its own, so a snapshot needs room for one copy.
+//! The files are moved into the ledger's directory, all pairs are verified, and a manifest that
 //! lists the new SSTables is written. A crash before that leaves files that the next start removes.
 //! A crash after it leaves a ledger that is newer than openraft's state, and openraft learns of it
 //! at the next start.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
-use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
+use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -37,6 +38,7 @@ use quorun_ledger::StateHash;
 use quorun_model::codec;
 use serde::{Deserialize, Serialize};
 
+pub use self::received::Received;
 use super::flush::FlushReason;
 use super::frames::{self, FrameReader, FrameWriter, invalid};
 use super::layers::{Layers, SsTables};
@@ -50,6 +52,7 @@ use crate::entry::next_index;
 use crate::files;
 
 pub(crate) mod backup;
+mod received;
 
 const MAGIC: &[u8; 8] = b"QUORUNSN";
 const VERSION: u8 = 3;
@@ -59,7 +62,7 @@ const MAX_TABLES: usize = 10_000;
 const CHUNK: usize = 256 << 10;
 
 /// Header of a snapshot. Stored in the first frame, after the magic and the version.
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 struct Header {
     /// Applied position in the log and the membership there, as encoded by [`LedgerMeta`].
     meta: Bytes,
@@ -129,62 +132,18 @@ pub(super) enum Contents {
         /// The SSTables of this node, from the oldest to the newest.
         tables: Vec<Arc<SsTable>>,
     },
-    /// The file into which the snapshot was received.
-    Received(Arc<Received>),
+    /// The files into which the snapshot was received.
+    Received(Received),
     /// The ledger is damaged as described, and only its position is known.
     Damaged(String),
-}
-
-/// File of a received snapshot. It is removed when the last reference is dropped.
-#[derive(Debug)]
-pub struct Received(PathBuf);
-
-impl Received {
-    /// Names the file, which the caller creates.
-    #[must_use]
-    pub fn at(path: PathBuf) -> Arc<Self> {
-        Arc::new(Self(path))
-    }
-
-    /// Returns the path of the file.
-    #[must_use]
-    pub fn path(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for Received {
-    fn drop(&mut self) {
-        let path = std::mem::take(&mut self.0);
-        let remove = move || match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                tracing::warn!(%error, path = %path.display(), "a received snapshot could not be removed");
-            }
-            _ => {} // removed, or never there
-        };
-        #[cfg(feature = "simulation")]
-        if crate::simulation::active() {
-            remove();
-            return;
-        }
-        // Removing a large file takes a moment, and the current thread may be one that must not
-        // block.
-        if let Err(error) = std::thread::Builder::new().spawn(remove) {
-            tracing::warn!(%error, "a received snapshot stays until the next start");
-        }
-    }
 }
 
 impl LedgerSnapshot {
     /// Opens a received snapshot. Reads all of it to verify that it is intact and the announced
     /// one: once openraft has accepted a snapshot, it can no longer be rejected.
-    pub fn open_received(received: Arc<Received>, announced: LedgerMeta) -> io::Result<Self> {
-        let parts = ReceivedParts::read(received.path(), &announced).map_err(of_snapshot)?;
-        let mut file = File::open(received.path())?;
-        for (begin, length) in parts.tables {
-            file.seek(SeekFrom::Start(begin))?;
-            let reader = BufReader::new((&mut file).take(length));
-            SsTable::verify_file(reader, length).map_err(of_snapshot)?;
+    pub fn open_received(received: Received, announced: LedgerMeta) -> io::Result<Self> {
+        for (path, length) in received.parts(&announced).map_err(of_snapshot)?.tables {
+            SsTable::verify_file(BufReader::new(File::open(path)?), length).map_err(of_snapshot)?;
         }
         Ok(Self {
             meta: announced,
@@ -286,33 +245,21 @@ impl Read for SnapshotReader {
     }
 }
 
-/// Parts of a received file.
-struct ReceivedParts {
-    hash: StateHash,
-    /// Offset and length of each SSTable, in bytes.
-    tables: Vec<(u64, u64)>,
+/// Writes a copy of an SSTable, and returns when its content is on disk.
+fn copy_table(from: impl Read, to: &Path) -> io::Result<()> {
+    let mut file = File::create(to)?;
+    io::copy(&mut BufReader::with_capacity(CHUNK, from), &mut file)?;
+    file.sync_all()
 }
 
-impl ReceivedParts {
-    fn read(path: &Path, expected: &LedgerMeta) -> io::Result<Self> {
-        let file = File::open(path)?;
-        let (header, mut at) = Header::read(BufReader::new(&file))?;
-        if LedgerMeta::decode(&header.meta)? != *expected {
-            return Err(invalid("its position is not the one that was announced"));
+/// Gives an SSTable whose content is on disk another name.
+fn move_table(from: &Path, to: &Path) -> io::Result<()> {
+    match fs::rename(from, to) {
+        // The ledger's directory is a mount point.
+        Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+            copy_table(File::open(from)?, to)
         }
-        let mut tables = Vec::new();
-        for length in header.runs {
-            tables.push((at, length));
-            at = at.saturating_add(length);
-        }
-        match file.metadata()?.len().cmp(&at) {
-            std::cmp::Ordering::Less => Err(invalid("it is cut short")),
-            std::cmp::Ordering::Equal => Ok(Self {
-                hash: header.hash,
-                tables,
-            }),
-            std::cmp::Ordering::Greater => Err(invalid("something follows its end")),
-        }
+        moved => moved,
     }
 }
 
@@ -405,14 +352,11 @@ impl LedgerStore {
         let meta = snapshot.meta.clone();
 
         let first_number = self.inner.next_number.load(Ordering::Acquire);
-        let unpack = || {
-            self.unpack(snapshot).inspect_err(|_| {
-                for number in first_number..self.inner.next_number.load(Ordering::Acquire) {
-                    super::remove(&manifest::table_path(data_dir, number));
-                }
-            })
-        };
-        let (tables, hash) = self.retry_if_unavailable(unpack)?;
+        let (tables, hash) = self.unpack(snapshot).inspect_err(|_| {
+            for number in first_number..self.inner.next_number.load(Ordering::Acquire) {
+                super::remove(&manifest::table_path(data_dir, number));
+            }
+        })?;
 
         let changed = Manifest {
             received,
@@ -460,35 +404,33 @@ impl LedgerStore {
         Ok(())
     }
 
-    /// Copies the SSTables of a snapshot into the ledger's directory, and verifies all pairs. Returns
+    /// Brings the SSTables of a snapshot into the ledger's directory, and verifies all pairs. Returns
     /// the SSTables with their state hash.
     fn unpack(&self, snapshot: &LedgerSnapshot) -> io::Result<(Vec<Arc<SsTable>>, StateHash)> {
         let mut tables = Vec::new();
-        let mut copy = |from: &mut dyn Read| {
+        let mut add = |place: &dyn Fn(&Path) -> io::Result<()>| {
             let number = self.next_number();
             let path = manifest::table_path(&self.inner.data_dir, number);
-            let mut file = File::create(&path)?;
-            io::copy(&mut BufReader::with_capacity(CHUNK, from), &mut file)?;
-            file.sync_all()?;
-            files::sync_parent(&path)?;
-            tables.push(Arc::new(SsTable::open(&path, number)?));
+            self.retry_if_unavailable(|| place(&path))?;
+            let table = self.retry_if_unavailable(|| {
+                files::sync_parent(&path)?;
+                SsTable::open(&path, number)
+            })?;
+            tables.push(Arc::new(table));
             io::Result::Ok(())
         };
         let announced = match &snapshot.contents {
             Contents::Damaged(damage) => return Err(invalid(damage)),
             Contents::Own { hash, tables, .. } => {
                 for table in tables {
-                    copy(&mut table.reader()?)?;
+                    add(&|path| copy_table(table.reader()?, path))?;
                 }
                 *hash
             }
             Contents::Received(received) => {
-                let parts =
-                    ReceivedParts::read(received.path(), &snapshot.meta).map_err(of_snapshot)?;
-                let mut file = File::open(received.path())?;
-                for (begin, length) in parts.tables {
-                    file.seek(SeekFrom::Start(begin))?;
-                    copy(&mut (&mut file).take(length)).map_err(of_snapshot)?;
+                let parts = received.parts(&snapshot.meta).map_err(of_snapshot)?;
+                for (from, _) in parts.tables {
+                    add(&|path| move_table(from, path)).map_err(of_snapshot)?;
                 }
                 parts.hash
             }

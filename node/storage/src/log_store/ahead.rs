@@ -134,6 +134,11 @@ impl WriteAhead {
         self.size / 64
     }
 
+    /// Returns the size of both files, in bytes. The database lacks about that much at most.
+    pub(super) const fn capacity(&self) -> usize {
+        2 * self.size
+    }
+
     const fn is_full(&self, length: usize) -> bool {
         self.end > 0 && self.end + length > self.size
     }
@@ -148,7 +153,7 @@ impl WriteAhead {
         }
     }
 
-    /// Writes a record without waiting for the disk.
+    /// Writes a record without waiting for the disk. After a failure, the call can be repeated.
     pub(super) fn write(&mut self, number: u64, chain: u32, body: &impl Message) -> io::Result<()> {
         let mut record = Vec::with_capacity(HEAD + body.encoded_len());
         record.resize(HEAD, 0);

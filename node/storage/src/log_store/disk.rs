@@ -5,13 +5,15 @@ use std::fs::{self, File};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::thread;
+use std::sync::{Arc, mpsc};
+use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use rustix::io::Errno;
 use sled::IVec;
 
 use crate::files;
+use crate::room::is_full;
 #[cfg(feature = "simulation")]
 use crate::simulation::disk as simulated;
 
@@ -47,12 +49,61 @@ trait Database: Send + Sync {
     fn apply_batch(&self, writes: Vec<Write>) -> io::Result<()>;
     fn apply_in_order(&self, writes: Vec<Write>) -> io::Result<()>;
     fn sync(&self) -> io::Result<()>;
+
+    /// Returns the error of the write after which the database has stopped, if there is one.
+    fn check(&self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 struct Sled {
     db: sled::Db,
     /// sled's own file, which is needed to sync it.
     file: File,
+    /// Dropped after `db`.
+    _watchdog: Watchdog,
+}
+
+impl Drop for Sled {
+    fn drop(&mut self) {
+        // sled flushes when it is dropped, but then no watchdog can wake it. An error is no loss:
+        // what has to be on disk was synced.
+        let _ = self.db.flush();
+    }
+}
+
+/// Thread that wakes those who wait for a write of sled that has failed.
+///
+/// sled writes a buffer on another thread. If the buffer was still in use when it became due, that
+/// thread records a failure without telling anybody. The next flush finds the failure and does.
+///
+/// The thread has the last reference to the database. So it also takes sled's panic if the last
+/// sync fails.
+struct Watchdog(Option<(mpsc::Sender<()>, JoinHandle<()>)>);
+
+impl Watchdog {
+    fn start(db: sled::Db) -> io::Result<Self> {
+        let (stop, stopped) = mpsc::channel();
+        let watch = move || {
+            let interval = Duration::from_millis(FLUSH_EVERY);
+            while stopped.recv_timeout(interval) == Err(mpsc::RecvTimeoutError::Timeout) {
+                if db.context.global_error().is_err() {
+                    let _ = db.flush();
+                }
+            }
+        };
+        let thread = thread::Builder::new().name("log-watchdog".to_owned());
+        Ok(Self(Some((stop, thread.spawn(watch)?))))
+    }
+}
+
+impl Drop for Watchdog {
+    fn drop(&mut self) {
+        if let Some((stop, thread)) = self.0.take() {
+            drop(stop);
+            let _ = thread.join();
+        }
+    }
 }
 
 impl Database for Sled {
@@ -91,6 +142,10 @@ impl Database for Sled {
     fn sync(&self) -> io::Result<()> {
         self.db.flush().map_err(to_io)?;
         self.file.sync_data()
+    }
+
+    fn check(&self) -> io::Result<()> {
+        self.db.context.global_error().map_err(to_io)
     }
 }
 
@@ -171,11 +226,15 @@ impl Disk {
                 other => break other?,
             }
         };
+        let sled = Sled {
+            file: File::open(path.join("db"))?,
+            _watchdog: Watchdog::start(db.clone())?,
+            db,
+        };
         // sled has renamed a new page table into place, and erased segments that only the old one
         // needs. If a power failure brought that back, sled would discard the database.
         files::sync_dir(path)?;
-        let file = File::open(path.join("db"))?;
-        let disk = Self(Arc::new(Sled { db, file }));
+        let disk = Self(Arc::new(sled));
         if fresh {
             disk.sync()?;
             for entry in fs::read_dir(path)? {
@@ -223,6 +282,15 @@ impl Disk {
     pub(super) fn sync(&self) -> io::Result<()> {
         self.0.sync()
     }
+
+    /// Returns an error if the database has stopped for lack of room. It must be opened again then,
+    /// and what was read from it may be incomplete.
+    pub(super) fn check_room(&self) -> io::Result<()> {
+        match self.0.check() {
+            Err(error) if is_full(&error) => Err(error),
+            _ => Ok(()),
+        }
+    }
 }
 
 /// Changes that are written together.
@@ -249,6 +317,16 @@ impl Batch {
     pub(super) fn only_adds(&self) -> bool {
         self.writes.iter().all(|(_, value)| value.is_some())
     }
+}
+
+/// Drops the file of a closed database from the kernel's cache. After a failed sync, the cache may
+/// have pages that it counts as written, although the disk lacks them.
+pub(super) fn drop_cache(path: &Path) -> io::Result<()> {
+    let file = File::open(path.join("db"))?;
+    file.sync_data()?;
+    #[cfg(target_os = "linux")]
+    rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
+    Ok(())
 }
 
 /// Returns the directory in which the successor of a database is written.
@@ -309,6 +387,12 @@ fn open_sled(path: &Path) -> io::Result<sled::Db> {
             .map(String::as_str)
             .or_else(|| panic.downcast_ref::<&str>().copied())
             .unwrap_or("panic");
+        // When it gives up, sled unwraps the result of a last sync.
+        for kind in [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded] {
+            if what.contains(&format!("kind: {kind:?}")) {
+                return Err(kind.into());
+            }
+        }
         Err(io::Error::other(format!("sled cannot read it: {what}")))
     })
 }
@@ -350,7 +434,12 @@ fn is_locked(error: &io::Error) -> bool {
 
 fn to_io(error: sled::Error) -> io::Error {
     match error {
-        sled::Error::Io(error) => error,
+        // sled's copies of an error have lost its number, and have its debug form as their text.
+        sled::Error::Io(error) => match error.kind() {
+            io::ErrorKind::StorageFull => Errno::NOSPC.into(),
+            io::ErrorKind::QuotaExceeded => Errno::DQUOT.into(),
+            _ => error,
+        },
         other => io::Error::other(other),
     }
 }

@@ -32,6 +32,8 @@ pub(super) struct Inner {
     /// Number of truncations. It tells readers that read in several steps, and the writer, which
     /// processes truncations later, whether entries were replaced.
     pub(super) truncations: u64,
+    /// Number of times that the database was opened again. Its records may differ afterwards.
+    pub(super) reopenings: u64,
     pub(super) history: History,
 }
 
@@ -55,6 +57,7 @@ impl Inner {
             tail_bytes: 0,
             records,
             truncations: 0,
+            reopenings: 0,
             history,
         }
     }

@@ -12,6 +12,9 @@
 //!
 //! sled never gives space back, and keeps removed values until it reuses their place. Both end with
 //! a [renewal](LogStore::renew), which moves the log into a new database.
+//!
+//! sled cannot continue after a failed write. If it has lacked room, the writer closes it, waits for
+//! room, and opens the log as a start after a crash does.
 
 mod ahead;
 mod behind;
@@ -28,7 +31,6 @@ use std::ops::RangeBounds;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::{io, thread};
 
 use parking_lot::{Mutex, RwLock};
@@ -48,6 +50,7 @@ use crate::cluster::ClusterId;
 use crate::entry::{Entry, LogId, Vote, next_index};
 use crate::error::Error;
 use crate::history::History;
+use crate::room::{Room, is_full};
 use crate::{failure, files};
 
 /// Approximate size at which a read for replication should end, in bytes.
@@ -105,9 +108,8 @@ pub struct LogRange {
 struct Shared {
     /// Directory of the database and of the write-ahead files.
     directory: PathBuf,
-    /// Set when the writer must no longer wait for room.
-    is_closing: AtomicBool,
-    /// `None` once the log is closed.
+    room: Room,
+    /// `None` once the log is closed. The writer holds the lock while it replaces the database.
     disk: RwLock<Option<Disk>>,
     inner: Mutex<Inner>,
     /// Index after the last entry that is on disk.
@@ -131,6 +133,9 @@ impl LogStore {
             behind,
             inner,
         } = open::open(location)?;
+        // The writer leaves it when it opens the log again, because a renewal may be writing it.
+        disk::remove_draft(&location.log())
+            .map_err(|error| Error::of_io("remove an unfinished renewal of the log", &error))?;
         tracing::info!(
             node = location.node,
             last = next_index(inner.last.as_ref()),
@@ -141,7 +146,7 @@ impl LogStore {
 
         let shared = Arc::new(Shared {
             directory: location.log(),
-            is_closing: AtomicBool::new(false),
+            room: Room::of(&location.log()),
             disk: RwLock::new(Some(disk)),
             durable: watch::Sender::new(next_index(inner.last.as_ref())),
             inner: Mutex::new(inner),
@@ -149,7 +154,7 @@ impl LogStore {
             pace: Pace::default(),
             failure: watch::Sender::new(None),
         });
-        let writer = Writer::new(shared.clone(), ahead, watermark, behind);
+        let writer = Writer::new(location.clone(), shared.clone(), ahead, watermark, behind);
         #[cfg(feature = "simulation")]
         if crate::simulation::active() {
             return Ok(Self {
@@ -245,6 +250,11 @@ impl LogStore {
         self.shared.pace.clone()
     }
 
+    /// Returns the room on the log's disk.
+    pub fn room(&self) -> &Room {
+        &self.shared.room
+    }
+
     /// Returns a receiver of the reason for which the log can no longer be written.
     pub fn failure(&self) -> watch::Receiver<Option<String>> {
         self.shared.failure.subscribe()
@@ -252,7 +262,7 @@ impl LogStore {
 
     /// Stops the writer after all pending operations, and closes the database.
     pub fn close(&self) {
-        self.shared.is_closing.store(true, Ordering::Release);
+        self.shared.room.stop_waiting();
         // The writer may have ended already.
         let _ = self.ops.send(Op::Close);
         if let Some(writer) = self.writer.lock().take()
@@ -281,13 +291,8 @@ impl LogStore {
                 Disk::create_successor(&directory)
             });
 
-            let (sender, receiver) = oneshot::channel();
-            // The caller may have stopped waiting.
-            let done = Box::new(move |result| drop(sender.send(result)));
-            self.send_to_writer(Op::Renew(successor.await??, done))?;
-            receiver
-                .await
-                .map_err(|_| io::Error::other("the log is closed"))?
+            let successor = successor.await??;
+            self.call_writer(|done| Op::Renew(successor, done)).await
         };
         let renewed = renewed.await;
 
@@ -308,6 +313,16 @@ impl LogStore {
         self.ops.send(op)
     }
 
+    /// Sends an operation to the writer, and returns its result.
+    async fn call_writer(&self, op: impl FnOnce(Done) -> Op) -> io::Result<()> {
+        let (sender, receiver) = oneshot::channel();
+        // The caller may have stopped waiting.
+        self.send_to_writer(op(Box::new(move |result| drop(sender.send(result)))))?;
+        receiver
+            .await
+            .map_err(|_| io::Error::other("the log is closed"))?
+    }
+
     /// Reads the entries of a range that the log holds. Ends early at about `limit` bytes, but
     /// returns at least one entry if there is any.
     pub async fn read(&self, range: impl RangeBounds<u64>, limit: usize) -> io::Result<Vec<Entry>> {
@@ -316,7 +331,7 @@ impl LogStore {
         let mut missing = None;
         loop {
             // The lock is not held while the disk is read, so each round checks the log anew.
-            let (next, end, extents) = {
+            let (next, end, extents, reopenings) = {
                 let inner = self.shared.inner.lock();
                 let (start, end) = inner.clip(&range);
 
@@ -340,12 +355,21 @@ impl LogStore {
                 if missing == Some((next, extents.first().copied())) {
                     return Err(missing_entry(next));
                 }
-                (next, end.min(inner.tail_first()), extents)
+                (next, end.min(inner.tail_first()), extents, inner.reopenings)
             };
 
             let shared = self.shared.clone();
             let first = extents.first().copied();
-            let read = blocking(move || shared.read_records(&extents, next, end, limit)).await??;
+            let read = blocking(move || shared.read_records(&extents, next, end, limit)).await?;
+            if self.shared.inner.lock().reopenings != reopenings {
+                missing = None;
+                continue;
+            }
+            if read.as_ref().is_err_and(is_full) {
+                self.call_writer(Op::Recover).await?;
+                continue;
+            }
+            let read = read?;
             if read.is_empty() {
                 // It may have been purged meanwhile, or moved to another record by a renewal.
                 missing = Some((next, first));
@@ -361,13 +385,8 @@ impl LogStore {
             inner.latest_term = inner.latest_term.max(vote.term);
         }
 
-        let (sender, receiver) = oneshot::channel();
-        // The caller may have stopped waiting.
-        let done = Box::new(move |result| drop(sender.send(result)));
-        self.send_to_writer(Op::Change(Change::Vote(vote), Some(done)))?;
-        receiver
+        self.call_writer(|done| Op::Change(Change::Vote(vote), Some(done)))
             .await
-            .map_err(|_| io::Error::other("the log is closed"))?
     }
 
     /// Notes that the entries up to `committed` are committed.
@@ -477,7 +496,9 @@ impl Shared {
         let mut size = 0;
         let mut next = start;
         for extent in extents {
-            let Some(record) = read_record(disk, *extent)? else {
+            let record = read_record(disk, *extent);
+            disk.check_room()?;
+            let Some(record) = record? else {
                 break;
             };
             for encoded in record.entries {

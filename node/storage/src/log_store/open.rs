@@ -11,7 +11,7 @@ use quorun_model::codec;
 use super::ahead::WriteAhead;
 use super::behind::{Behind, COMMITTED_KEY, HISTORY_KEY, STATE_KEY};
 use super::change::Changes;
-use super::disk::{Batch, Disk, remove_draft};
+use super::disk::{Batch, Disk};
 use super::memory::Inner;
 use super::record::{self, Extent};
 use super::watermark::{State, Watermark};
@@ -35,11 +35,7 @@ pub(super) struct Opened {
 /// result with the watermark. Writes nothing before that.
 pub(super) fn open(location: &Location) -> Result<Opened, Error> {
     let path = location.log();
-    let damaged = |what: String| Error::Damaged {
-        path: path.clone(),
-        what,
-    };
-    let failed = |error: io::Error| Error::Failed(format!("open {}: {error}", path.display()));
+    let failed = |error: io::Error| Error::of_io(&format!("open {}", path.display()), &error);
     let at_mark = |error: io::Error| {
         let path = location.watermark();
         if let Some(newer) = NewerFormat::of(&error) {
@@ -49,12 +45,12 @@ pub(super) fn open(location: &Location) -> Result<Opened, Error> {
             let what = error.to_string();
             return Error::Damaged { path, what };
         }
-        Error::Failed(format!("{}: {error}", path.display()))
+        Error::of_io(&path.display().to_string(), &error)
     };
     std::fs::create_dir_all(&location.data_dir)
         .and_then(|()| files::sync_parent(&location.data_dir))
         .map_err(|error| {
-            Error::Failed(format!("create {}: {error}", location.data_dir.display()))
+            Error::of_io(&format!("create {}", location.data_dir.display()), &error)
         })?;
     let (watermark, mark) = Watermark::open(&location.watermark()).map_err(at_mark)?;
     if let Some(mark) = &mark {
@@ -63,11 +59,22 @@ pub(super) fn open(location: &Location) -> Result<Opened, Error> {
     let acknowledged = mark.as_ref().map_or(0, |mark| mark.change);
     let disk = Disk::open(&path).map_err(|error| {
         if acknowledged > 0 && is_damage(&error) {
-            damaged(error.to_string())
-        } else {
-            failed(error)
+            let what = error.to_string();
+            return Error::Damaged {
+                path: path.clone(),
+                what,
+            };
         }
+        failed(error)
     })?;
+    let damaged = |what: String| match disk.check_room() {
+        // Reads fail too once sled's own thread has found no room.
+        Err(error) => failed(error),
+        Ok(()) => Error::Damaged {
+            path: path.clone(),
+            what,
+        },
+    };
     let (state, committed, history) = read_summary(&disk).map_err(|error| {
         let path = path.clone();
         match NewerFormat::of(&error) {
@@ -103,7 +110,6 @@ pub(super) fn open(location: &Location) -> Result<Opened, Error> {
 
     let written = || {
         remove_unfinished(&disk, stored)?;
-        remove_draft(&path)?;
         let mut ahead = match ahead {
             Some(ahead) => ahead,
             None => {
@@ -131,10 +137,10 @@ pub(super) fn open(location: &Location) -> Result<Opened, Error> {
 /// Returns whether a database cannot be opened because of its content. Otherwise the host is the
 /// reason, such as a full disk.
 fn is_damage(error: &io::Error) -> bool {
-    use io::ErrorKind::{NotFound, StorageFull, WouldBlock};
+    use io::ErrorKind::{NotFound, QuotaExceeded, StorageFull, WouldBlock};
     match error.kind() {
         NotFound => true,
-        StorageFull | WouldBlock => false,
+        StorageFull | QuotaExceeded | WouldBlock => false,
         _ => error.raw_os_error().is_none(),
     }
 }

@@ -1,7 +1,6 @@
 //! The writer: the only thread that writes the log.
 
 use std::io;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -9,14 +8,16 @@ use std::time::{Duration, Instant};
 use prost::Message as _;
 use quorun_metrics::Operation;
 
-use super::Shared;
 use super::ahead::WriteAhead;
 use super::behind::{Behind, Changed};
 use super::change::{Change, Changes};
 use super::disk::{self, Disk};
 use super::watermark::Watermark;
+use super::{Location, Shared, open};
 use crate::entry::{LogId, next_index};
+use crate::error::Error;
 use crate::files;
+use crate::room::{Need, is_full};
 
 /// Maximum number of operations that are written together.
 const MAX_OPS: usize = 4096;
@@ -36,6 +37,8 @@ pub(super) enum Op {
     Change(Change, Option<Done>),
     /// Moves the log into this empty database.
     Renew(Disk, Done),
+    /// Opens the database again if it has stopped for lack of room.
+    Recover(Done),
     Close,
 }
 
@@ -76,12 +79,21 @@ impl Op {
     }
 }
 
+/// Returns the need of a write of this size, in bytes.
+const fn need(bytes: usize) -> Need {
+    Need {
+        part: "the log",
+        bytes: bytes as u64,
+    }
+}
+
 fn copy_error(error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), error.to_string())
 }
 
 /// State of the writer.
 pub(super) struct Writer {
+    location: Location,
     shared: Arc<Shared>,
     ahead: WriteAhead,
     watermark: Watermark,
@@ -109,6 +121,7 @@ struct Written {
 impl Writer {
     /// Creates a writer of a log whose database has everything on disk.
     pub(super) const fn new(
+        location: Location,
         shared: Arc<Shared>,
         ahead: WriteAhead,
         watermark: Watermark,
@@ -116,6 +129,7 @@ impl Writer {
     ) -> Self {
         let change = behind.state.change;
         Self {
+            location,
             shared,
             ahead,
             watermark,
@@ -167,14 +181,19 @@ impl Writer {
 
             let idle = ops.is_empty();
             let close = ops.iter().any(|op| matches!(op, Op::Close));
-            let renewals: Vec<_> = ops
-                .extract_if(.., |op| matches!(op, Op::Renew(..)))
+            let upkeep: Vec<_> = ops
+                .extract_if(.., |op| matches!(op, Op::Renew(..) | Op::Recover(_)))
                 .collect();
             let written = self.write_batch(ops);
             self.sync_and_acknowledge(written);
-            for renewal in renewals {
-                if let Op::Renew(successor, done) = renewal {
-                    done(self.renew(successor));
+            for op in upkeep {
+                match op {
+                    Op::Renew(successor, done) => done(self.renew(successor)),
+                    Op::Recover(done) => {
+                        let checked = self.shared.disk().and_then(|disk| disk.check_room());
+                        done(checked.or_else(|error| self.recover(error)));
+                    }
+                    Op::Change(..) | Op::Close => {}
                 }
             }
             self.update_database(idle, close);
@@ -250,12 +269,12 @@ impl Writer {
             .ahead
             .overwritten_by(changes.encoded_len() + COMMITTED_BYTES);
         if self.synced < needed {
-            self.sync_database(needed)?;
+            self.sync_database(needed)
+                .or_else(|error| self.recover(error))?;
         }
 
-        let disk = self.shared.disk()?;
-        for change in changes.iter() {
-            self.behind.apply(change, &disk)?;
+        while let Err(error) = self.apply(&changes) {
+            self.recover(error)?;
         }
         if let Some(committed) = self.newly_committed() {
             self.behind.committed = Some(committed);
@@ -264,7 +283,26 @@ impl Writer {
 
         let state = &mut self.behind.state;
         state.change += 1;
-        self.ahead.write(state.change, state.chain, &changes)
+        self.shared.room.retry(need(changes.encoded_len()), || {
+            self.ahead.write(state.change, state.chain, &changes)
+        })
+    }
+
+    /// Adds changes to those that wait for the database. After an error, only the state and the
+    /// number of truncations are valid, and describe the log without these changes.
+    fn apply(&mut self, changes: &Changes) -> io::Result<()> {
+        let disk = self.shared.disk()?;
+        let state = self.behind.state.clone();
+        let truncations = self.behind.truncations;
+        let applied = changes
+            .iter()
+            .try_for_each(|change| self.behind.apply(change, &disk));
+        if applied.is_err() {
+            self.behind.state = state;
+            self.behind.truncations = truncations;
+            disk.check_room()?;
+        }
+        applied
     }
 
     /// Returns the position up to which the log is known to be committed, if it has changed.
@@ -296,8 +334,9 @@ impl Writer {
 
         let synced = result.and_then(|has_changes| {
             if has_changes {
-                self.ahead.sync()?;
-                self.watermark.write(&self.behind.state)?;
+                self.ahead.sync().or_else(|error| self.recover(error))?;
+                let room = &self.shared.room;
+                room.retry(need(0), || self.watermark.write(&self.behind.state))?;
                 self.shared.appends.since(started);
             }
             Ok(())
@@ -384,34 +423,23 @@ impl Writer {
             // one write to it is not on disk.
             Ok(())
         } else {
-            self.write_to_database().and_then(|()| self.start_sync())
+            self.wait_for_sync()
+                .and_then(|()| self.write_to_database())
+                .and_then(|()| self.start_sync())
         };
-        if let Err(error) = followed {
-            self.fail(&error);
-        }
+        // `recover` reports a failure.
+        let _ = followed.or_else(|error| self.recover(error));
     }
 
-    /// Returns whether the disk is too full for the changes that wait. sled cannot continue after a
-    /// write has failed.
+    /// Returns the room that the database needs for the changes that wait.
+    const fn pending_need(&self) -> Need {
+        need(2 * self.behind.pending_bytes())
+    }
+
+    /// Returns whether the disk is too full for the changes that wait. A write that fails would stop
+    /// the log, whereas it goes on without one until the write-ahead files are full.
     fn lacks_room(&self) -> bool {
-        files::lacks_room(
-            &self.shared.directory,
-            2 * self.behind.pending_bytes() as u64,
-        )
-    }
-
-    /// Returns when the disk has room for the changes that wait, or the log is being closed.
-    fn wait_for_room(&self) -> io::Result<()> {
-        if self.lacks_room() {
-            tracing::warn!("the log waits until its disk has room");
-        }
-        while self.lacks_room() {
-            if self.shared.is_closing.load(Ordering::Acquire) {
-                return Err(io::ErrorKind::StorageFull.into());
-            }
-            thread::sleep(files::ROOM_PAUSE);
-        }
-        Ok(())
+        files::lacks_room(&self.shared.directory, self.pending_need().bytes)
     }
 
     /// Moves the log into an empty database, and erases the write-ahead files. If only the copy
@@ -425,27 +453,92 @@ impl Writer {
             return Err(io::ErrorKind::StorageFull.into());
         }
         self.sync_database(self.behind.state.change)
-            .inspect_err(|error| self.fail(error))?;
+            .or_else(|error| self.recover(error))?;
 
         let changed = self.behind.copy(&self.shared.disk()?, &successor)?;
         successor.sync()?;
         drop(successor);
 
-        self.switch_database(changed)
-            .inspect_err(|error| self.fail(error))
+        let shared = self.shared.clone();
+        // Readers wait until the new records are known.
+        let mut database = shared.disk.write();
+        if let Err(error) = self.switch_database(&mut database, changed) {
+            // Either database has the whole log, but the renewal may not have taken place.
+            self.recover_locked(&mut database, copy_error(&error))?;
+            return Err(error);
+        }
+        drop(database);
+
+        let erased = shared.room.retry(need(0), || self.ahead.erase());
+        erased.inspect_err(|error| self.fail(error))
     }
 
-    fn switch_database(&mut self, changed: Changed) -> io::Result<()> {
-        // Readers wait until the new records are known.
-        let mut database = self.shared.disk.write();
+    fn switch_database(&mut self, database: &mut Option<Disk>, changed: Changed) -> io::Result<()> {
         *database = None;
         disk::commit_successor(&self.shared.directory)?;
         *database = Some(Disk::open(&self.shared.directory)?);
         self.behind.adopt_copy(&changed);
         self.shared.inner.lock().update_records(changed);
-        drop(database);
+        Ok(())
+    }
 
-        self.ahead.erase()
+    /// Goes on after an error of the log's files, or reports it as a failure. After a success, the
+    /// database has all changes on disk.
+    fn recover(&mut self, error: io::Error) -> io::Result<()> {
+        let shared = self.shared.clone();
+        let mut database = shared.disk.write();
+        self.recover_locked(&mut database, error)
+    }
+
+    fn recover_locked(&mut self, database: &mut Option<Disk>, error: io::Error) -> io::Result<()> {
+        let recovered = if is_full(&error) && !self.failed {
+            self.reopen(database, &error)
+        } else {
+            Err(error)
+        };
+        recovered.inspect_err(|error| self.fail(error))
+    }
+
+    /// Closes the database, waits for room, and opens the log as a start does. That repeats the
+    /// changes that only the write-ahead files have, and verifies all records.
+    fn reopen(&mut self, database: &mut Option<Disk>, cause: &io::Error) -> io::Result<()> {
+        // The log stands still from here on, which the node's health must show.
+        let _operation = self.shared.pace.begin();
+        match self.wait_for_sync() {
+            Err(error) if !is_full(&error) => return Err(error),
+            _ => {}
+        }
+        // sled holds the lock of its file until its last write has ended, and opening waits for it.
+        *database = None;
+
+        let need = need(self.ahead.capacity());
+        let room = &self.shared.room;
+        room.note_refusal(need, cause);
+        room.wait(need)?;
+        let opened = room.retry(need, || {
+            disk::drop_cache(&self.shared.directory)?;
+            Error::split_full(open::open(&self.location))
+        });
+        let mut opened = opened?.map_err(io::Error::other)?;
+        if opened.behind.state != self.behind.state {
+            return Err(io::Error::other(format!(
+                "after \"{cause}\", its files do not have the log that was written"
+            )));
+        }
+
+        opened.behind.truncations = self.behind.truncations;
+        self.behind = opened.behind;
+        self.ahead = opened.ahead;
+        self.watermark = opened.watermark;
+        self.stored = self.behind.state.change;
+        self.synced = self.stored;
+        let mut inner = self.shared.inner.lock();
+        inner.records = opened.inner.records;
+        inner.reopenings += 1;
+        drop(inner);
+        *database = Some(opened.disk);
+        tracing::info!(%cause, "the log was opened again");
+        Ok(())
     }
 
     /// Writes all changes to the database, without waiting for the disk.
@@ -476,12 +569,19 @@ impl Writer {
                 _ => Ok(()),
             };
         }
-        self.wait_for_sync()?;
         let disk = self.shared.disk()?;
         let shared = self.shared.clone();
+        let sync = move || {
+            disk.sync().inspect_err(|error| {
+                // The writer recovers from a lack of room before it relies on this sync.
+                if !is_full(error) {
+                    shared.fail(error);
+                }
+            })
+        };
         let syncing = thread::Builder::new()
             .name("log-sync".to_owned())
-            .spawn(move || disk.sync().inspect_err(|error| shared.fail(error)))?;
+            .spawn(sync)?;
         self.syncing = Some((syncing, self.stored));
         Ok(())
     }
@@ -501,7 +601,7 @@ impl Writer {
         self.wait_for_sync()?;
         if self.synced < needed {
             if self.stored < needed {
-                self.wait_for_room()?;
+                self.shared.room.wait(self.pending_need())?;
                 self.write_to_database()?;
             }
             self.shared.disk()?.sync()?;

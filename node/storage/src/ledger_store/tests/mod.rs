@@ -109,17 +109,26 @@ fn compact_fully(store: &LedgerStore) {
     while store.compact().unwrap() == compaction::CompactionResult::Merged {}
 }
 
-/// Writes a snapshot to a file, as a node does that receives it, and returns the path.
-fn received(snapshot: LedgerSnapshot, data_dir: &Path) -> PathBuf {
-    // Each file has its own name, as in a node: the one before may be removed a moment later.
+/// Returns the bytes in which a snapshot is sent.
+fn sent(snapshot: LedgerSnapshot) -> Vec<u8> {
+    let mut reader = snapshot.reader().unwrap();
+    let mut bytes = Vec::new();
+    assert_eq!(io::copy(&mut reader, &mut bytes).unwrap(), reader.length());
+    bytes
+}
+
+/// Writes a snapshot to files, as a node does that receives it. The chunks end within the header too.
+fn receive(bytes: &[u8], data_dir: &Path) -> io::Result<Received> {
+    // Each has its own name, as in a node: the one before may be removed a moment later.
     static NUMBER: AtomicU64 = AtomicU64::new(0);
     let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-    let path = snapshot_directory(data_dir).join(format!("{number}.receiving"));
-    let mut reader = snapshot.reader().unwrap();
-    let length = reader.length();
-    let written = std::io::copy(&mut reader, &mut fs::File::create(&path).unwrap()).unwrap();
-    assert_eq!(written, length);
-    path
+    let mut received =
+        Received::at(snapshot_directory(data_dir).join(format!("{number}.receiving")));
+    let (head, rest) = bytes.split_at(bytes.len().min(30));
+    for chunk in head.chunks(3).chain(rest.chunks(10_000)) {
+        io::Write::write_all(&mut received, chunk)?;
+    }
+    Ok(received)
 }
 
 /// Applies the same commands to a ledger in memory.

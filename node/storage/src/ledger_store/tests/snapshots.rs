@@ -35,9 +35,11 @@ fn snapshot_replicates_ledger() {
         .unwrap();
     to.build().unwrap();
     let meta = built.meta.clone();
-    let path = received(built, there.path());
-    let file = LedgerSnapshot::open_received(Received::at(path), meta.clone()).unwrap();
+    let received = receive(&sent(built), there.path()).unwrap();
+    let file = LedgerSnapshot::open_received(received, meta.clone()).unwrap();
     to.install(&file).unwrap();
+    let copies = fs::read_dir(snapshot_directory(there.path())).unwrap();
+    assert_eq!(copies.count(), 0);
     assert_eq!(to.state(), from.state());
     assert_eq!(raw(&to), raw(&from));
     assert_eq!(hash_of(&to), to.state().1);
@@ -99,8 +101,8 @@ fn snapshot_is_consistent_during_writes() {
         let index = meta.applied.unwrap().index;
         let to = open(there.path());
         // Compaction may have replaced its SSTables meanwhile.
-        let path = received(snapshot, there.path());
-        let file = LedgerSnapshot::open_received(Received::at(path), meta.clone()).unwrap();
+        let received = receive(&sent(snapshot), there.path()).unwrap();
+        let file = LedgerSnapshot::open_received(received, meta.clone()).unwrap();
         to.install(&file).unwrap();
         let (applied, hash) = to.state();
         assert_eq!(applied, meta.applied);
@@ -121,7 +123,7 @@ fn damaged_snapshot_is_rejected() {
     from.apply(vec![entry(1, vec![submit(2, 1_000)])]).unwrap();
     let built = from.build().unwrap();
     let meta = built.meta.clone();
-    let good = fs::read(received(built, here.path())).unwrap();
+    let good = sent(built);
 
     let to = open(there.path());
     to.apply(vec![entry(0, vec![submit(2, 10)])]).unwrap();
@@ -139,35 +141,30 @@ fn damaged_snapshot_is_rejected() {
         flipped[at] ^= 1;
         wrongs.push(flipped);
     }
-    // Each file has its own name, because a received file is removed when its last reference is
-    // dropped.
-    let mut names = 0;
-    let mut put = |content: &[u8]| {
-        names += 1;
-        let path = there.path().join(names.to_string());
-        fs::write(&path, content).unwrap();
-        Received::at(path)
-    };
+    let put = |content: &[u8]| receive(content, there.path());
     for wrong in &wrongs {
-        let error = LedgerSnapshot::open_received(put(wrong), meta.clone()).unwrap_err();
+        let opened =
+            put(wrong).and_then(|files| LedgerSnapshot::open_received(files, meta.clone()));
+        let error = opened.unwrap_err();
         assert!(error.to_string().contains("snapshot"), "{error}");
         // The installation verifies the snapshot again.
-        let file = LedgerSnapshot {
-            meta: meta.clone(),
-            contents: Contents::Received(put(wrong)),
-        };
-        let error = to.install(&file).unwrap_err();
+        let installed = put(wrong).and_then(|files| {
+            to.install(&LedgerSnapshot {
+                meta: meta.clone(),
+                contents: Contents::Received(files),
+            })
+        });
+        let error = installed.unwrap_err();
         assert!(error.to_string().contains("snapshot"), "{error}");
         assert_eq!(to.state(), before);
     }
     let mut other = meta.clone();
     other.applied = Some(id(7));
-    LedgerSnapshot::open_received(put(&good), other).unwrap_err();
-    let right = put(&good);
+    LedgerSnapshot::open_received(put(&good).unwrap(), other).unwrap_err();
     to.close();
     let to = open(there.path());
     assert_eq!(to.state(), before);
-    let file = LedgerSnapshot::open_received(right, meta).unwrap();
+    let file = LedgerSnapshot::open_received(put(&good).unwrap(), meta).unwrap();
     to.install(&file).unwrap();
     assert_eq!(to.state(), from.state());
     to.close();
