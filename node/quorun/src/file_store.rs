@@ -163,6 +163,14 @@ impl FileStore {
                 stale = false;
             }
         }
+        Ok(())
+    }
+
+    /// Notes in the data directory that the storage is [confirmed](Self::confirm).
+    ///
+    /// # Errors
+    /// Returns an error if the note cannot be written.
+    pub fn remember(&self) -> anyhow::Result<()> {
         if let Some(path) = &self.record {
             let written = std::fs::write(path, self.storage.url());
             written.with_context(|| format!("write {}", path.display()))?;

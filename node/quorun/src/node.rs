@@ -12,6 +12,7 @@ mod certificates;
 mod costs;
 pub mod exposure;
 pub mod preflight;
+pub mod room;
 mod services;
 
 use std::net::{SocketAddr, TcpListener};
@@ -27,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use self::base::Base;
+use self::room::with_room;
 use self::services::Services;
 use crate::config::Config;
 use crate::file_store::{self, FileStore, Unowned};
@@ -61,9 +63,11 @@ pub async fn check(config: &Config) -> anyhow::Result<()> {
 pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     preflight::check(&config)?;
     let routes = quorun_http::Routes::new(quorun_compat::apis());
-    let directory = identity::lock(&config.settings.data)?;
+    let data = config.settings.data.clone();
+    let directory = with_room(&data, &stop, || identity::lock(&data)).await?;
     if let Some(file) = &config.settings.audit_log {
-        audit::open(file).with_context(|| format!("--audit-log {}", file.display()))?;
+        let open = || audit::open(file).with_context(|| format!("--audit-log {}", file.display()));
+        with_room(file, &stop, open).await?;
     }
     let peer_listener = listen(config.peer, "peers", "--peer")?;
     let http_listener = listen(config.settings.http, "clients", "--http")?;
@@ -72,7 +76,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     let incarnation = identify(&directory, &mut config, &stop).await?;
     log_start(&config, incarnation);
     if config.access.tokens.is_some() {
-        exposure::note_tokens(&config.settings.data)?;
+        with_room(&data, &stop, || exposure::note_tokens(&data)).await?;
     }
     let object_storage = file_store::check(&config, Unowned::Claim).await?;
 
@@ -169,7 +173,10 @@ async fn identify(
     #[cfg(feature = "bugs")]
     switch_bug_on()?;
     identity::settle(directory, config)?;
-    identity::claim(directory, config)
+    with_room(&config.settings.data, stop, || {
+        identity::claim(directory, config)
+    })
+    .await
 }
 
 /// Enables the deliberate bug that `QUORUN_BUG` names.
@@ -222,6 +229,7 @@ async fn take_part(
     let announce = async {
         if let Some(storage) = object_storage {
             storage.confirm(files).await?;
+            with_room(&config.settings.data, stop, || storage.remember()).await?;
         }
         tokio::select! {
             refusal = membership.announce() => anyhow::Result::<()>::Err(refusal.into()),

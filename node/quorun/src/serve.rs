@@ -62,7 +62,10 @@ pub async fn serve(args: ServeArgs) -> anyhow::Result<ExitCode> {
     if !args.check
         && let Some(path) = access::secret_to_create(&settings)
     {
-        access::create_secret(path)
+        // No signal is handled yet, so one ends the process.
+        let never = CancellationToken::new();
+        node::room::with_room(path, &never, || access::create_secret(path))
+            .await
             .with_context(|| format!("--cluster-secret-create: {}", path.display()))
             .map_err(|error| usage(&error))?;
     }

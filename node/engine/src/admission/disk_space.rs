@@ -1,7 +1,7 @@
 //! Monitoring of the free space on the disk of the data directory.
 //!
-//! A node whose disk is full has to shut down, because it can no longer store what it acknowledges.
-//! To avoid this, a node with little free space stops accepting jobs and submissions. The remaining
+//! A node whose disk is full has to wait, because it can no longer store what it acknowledges. To
+//! avoid this, a node with few free blocks or inodes stops accepting jobs and submissions. The remaining
 //! space is left for work that was already accepted. A leader also hands over to a voter that has
 //! enough space ([`health`](crate::cluster::health)). The node resumes automatically when space
 //! becomes available.
@@ -20,15 +20,58 @@ use tracing::{info, warn};
 const EVERY: Duration = Duration::from_secs(1);
 /// Time for which a disk counts as short of space after a file did not fit, unless it would fit now.
 const SHORT_FOR: Duration = Duration::from_secs(300);
+/// Number of inodes that have to remain free, unless the check is disabled.
+const RESERVE_INODES: u64 = 256;
 
 /// Error for a disk with too little free space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "the disk of the data directory has only {left_mib} MiB left; free some, or lower --min-free-mb"
-)]
+#[error("the disk of the data directory has only {}", self.describe())]
 pub struct Low {
     /// Free space, in MiB.
     pub left_mib: u64,
+    lack: Lack,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Lack {
+    Blocks { reserve_mib: u64 },
+    Inodes { left: u64 },
+}
+
+impl Low {
+    fn describe(self) -> String {
+        match self.lack {
+            Lack::Blocks { reserve_mib } => format!(
+                "{} MiB left, and this node needs {reserve_mib} MiB; free some, or lower --min-free-mb",
+                self.left_mib
+            ),
+            Lack::Inodes { left } => format!(
+                "{left} inodes left, and this node needs {RESERVE_INODES}; remove some files"
+            ),
+        }
+    }
+}
+
+/// What a disk has left.
+#[derive(Clone, Copy, Debug)]
+struct Free {
+    mib: u64,
+    /// `None` if the file system has no fixed number of them.
+    inodes: Option<u64>,
+}
+
+impl Free {
+    fn low(self, reserve_mib: u64) -> Option<Low> {
+        let lack = match self.inodes {
+            _ if self.mib < reserve_mib => Lack::Blocks { reserve_mib },
+            Some(left) if left < RESERVE_INODES && reserve_mib > 0 => Lack::Inodes { left },
+            _ => return None,
+        };
+        Some(Low {
+            left_mib: self.mib,
+            lack,
+        })
+    }
 }
 
 /// Latest result of the free space check. Cheap to clone.
@@ -146,21 +189,21 @@ impl Guard {
     }
 
     fn measure(&self) {
-        let left_mib = match self.source.free_mib() {
-            Ok(left) => left,
+        let free = match self.source.free() {
+            Ok(free) => free,
             Err(error) => {
                 // A failed disk is detected where the node writes to it.
                 warn!(%error, "the room on the disk is not known");
                 return;
             }
         };
-        self.free_mib.store(left_mib, Ordering::Relaxed);
-        let now = (left_mib < self.reserve_mib).then_some(Low { left_mib });
+        self.free_mib.store(free.mib, Ordering::Relaxed);
+        let now = free.low(self.reserve_mib);
         self.low.send_if_modified(|low| {
             if low.is_some() != now.is_some() {
                 match now {
                     Some(low) => warn!("this node takes no work: {low}"),
-                    None => info!(left_mib, "there is room on the disk again"),
+                    None => info!(left_mib = free.mib, "there is room on the disk again"),
                 }
             }
             let changed = *low != now;
@@ -171,19 +214,22 @@ impl Guard {
 }
 
 impl Source {
-    fn free_mib(&self) -> io::Result<u64> {
+    fn free(&self) -> io::Result<Free> {
         match self {
             Self::FileSystem(directory) => {
                 let found = rustix::fs::statvfs(directory)?;
                 // Space reserved for the superuser does not count, because a node does not need to
                 // run as superuser.
-                Ok(found.f_bavail.saturating_mul(found.f_frsize) >> 20)
+                Ok(Free {
+                    mib: found.f_bavail.saturating_mul(found.f_frsize) >> 20,
+                    inodes: (found.f_files > 0).then_some(found.f_favail),
+                })
             }
             Self::File(path) => {
                 let text = std::fs::read_to_string(path)?;
-                text.trim()
-                    .parse()
-                    .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, text))
+                let mib = text.trim().parse();
+                let mib = mib.map_err(|_| io::Error::new(io::ErrorKind::InvalidData, text))?;
+                Ok(Free { mib, inodes: None })
             }
         }
     }
@@ -199,17 +245,30 @@ mod tests {
         let file = directory.path().join("free");
         std::fs::write(&file, "99\n").unwrap();
         let (guard, space) = Guard::new(directory.path(), 100, Some(&file));
-        assert_eq!(space.low(), Some(Low { left_mib: 99 }));
+        assert_eq!(space.low().map(|low| low.left_mib), Some(99));
         // An unreadable source does not change the result.
         std::fs::write(&file, "").unwrap();
         guard.measure();
-        assert_eq!(space.low(), Some(Low { left_mib: 99 }));
+        assert_eq!(space.low().map(|low| low.left_mib), Some(99));
         std::fs::write(&file, "100").unwrap();
         guard.measure();
         assert_eq!((space.low(), space.free_mib()), (None, 100));
         std::fs::write(&file, "0").unwrap();
         let (_, off) = Guard::new(directory.path(), 0, Some(&file));
         assert_eq!(off.low(), None);
+    }
+
+    #[test]
+    fn disk_without_inodes_is_low() {
+        let free = |inodes| Free { mib: 1_000, inodes };
+        let low = free(Some(255)).low(100).unwrap().to_string();
+        assert!(
+            low.contains("only 255 inodes left, and this node needs 256"),
+            "{low}"
+        );
+        assert_eq!(free(Some(256)).low(100), None);
+        assert_eq!(free(None).low(100), None);
+        assert_eq!(free(Some(0)).low(0), None);
     }
 
     #[test]
@@ -230,11 +289,11 @@ mod tests {
     fn the_file_system_says_what_is_free() {
         let directory = tempfile::tempdir().unwrap();
         let real = Source::FileSystem(directory.path().to_owned());
-        let free = real.free_mib().unwrap();
+        let free = real.free().unwrap().mib;
         assert!(free > 0, "{free}");
         let (_, space) = Guard::new(directory.path(), u64::MAX, None);
         assert!(space.low().is_some());
         let nowhere = Source::FileSystem(PathBuf::from("/nowhere/at/all"));
-        nowhere.free_mib().unwrap_err();
+        nowhere.free().unwrap_err();
     }
 }

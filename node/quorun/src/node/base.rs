@@ -25,6 +25,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::Tasks;
+use super::room::with_room;
 use crate::config::Config;
 use crate::join;
 
@@ -78,13 +79,19 @@ impl Base {
             upstreams: upstreams(config, stop).await?,
             ..consensus_options(config)
         };
-        let judge = start_judge(config, incarnation, tasks)?;
+        let judge = with_room(&settings.data, stop, || {
+            start_judge(config, incarnation, tasks)
+        })
+        .await?;
         let free_mb_file = settings.free_mb_file.as_deref();
         let (guard, disk) =
             disk_space::Guard::new(&settings.data, settings.min_free_mb, free_mb_file);
         tasks.spawn(guard.run());
-        let store = FileStore::open(&settings.data.join("files"), settings.min_free_mb << 20)
-            .context("open the directory of stored files")?;
+        let open_files = || {
+            FileStore::open(&settings.data.join("files"), settings.min_free_mb << 20)
+                .context("open the directory of stored files")
+        };
+        let store = with_room(&settings.data, stop, open_files).await?;
 
         let process = uuid::Uuid::now_v7().to_string();
         let peers = PeerState::new(config.node_timeout());

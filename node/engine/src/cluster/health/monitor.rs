@@ -74,8 +74,10 @@ impl Monitor {
         {
             ailments.push(Cause::Engine.because(reason));
         }
-        if let Some(low) = sources.disk.low() {
-            ailments.push(Cause::DiskFull.because(low.to_string()));
+        let mut shortages = Vec::from_iter(sources.consensus.metrics().shortage());
+        shortages.extend(sources.disk.low().map(|low| low.to_string()));
+        if !shortages.is_empty() {
+            ailments.push(Cause::DiskFull.because(shortages.join("; ")));
         }
         if let Some(error) = sources.files.as_ref().and_then(FileStore::failure) {
             ailments
