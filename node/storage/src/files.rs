@@ -12,7 +12,15 @@ pub(crate) const ROOM_PAUSE: Duration = Duration::from_millis(200);
 /// Free space that a write needs beyond its own size, in bytes: a few of sled's segments.
 pub(crate) const MARGIN: u64 = 8 << 20;
 /// Number of free inodes that a write needs: those of a new database, several times over.
-pub(crate) const MIN_INODES: u64 = 32;
+const MIN_INODES: u64 = 32;
+/// Number of further inodes that a large write needs at most. A ledger rarely has more files.
+const MAX_FILES: u64 = 224;
+
+/// Returns the number of free inodes that a write of this size needs. A ledger has about one file
+/// for each MiB, until it is large.
+pub(crate) fn inodes_for(bytes: u64) -> u64 {
+    MIN_INODES + (bytes >> 20).min(MAX_FILES)
+}
 
 /// Syncs a directory, which makes the names in it durable.
 pub(crate) fn sync_dir(path: &Path) -> io::Result<()> {
@@ -57,7 +65,7 @@ pub(crate) fn lack(directory: &Path, bytes: u64) -> Option<Lack> {
     if disk.f_blocks > 0 && free_bytes < bytes.saturating_add(MARGIN) {
         return Some(Lack::Blocks { free_bytes });
     }
-    if disk.f_files > 0 && disk.f_favail < MIN_INODES {
+    if disk.f_files > 0 && disk.f_favail < inodes_for(bytes) {
         return Some(Lack::Inodes {
             free: disk.f_favail,
         });

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::files::{self, MARGIN, MIN_INODES};
+use crate::files::{self, MARGIN};
 
 /// Pause after the disk has refused a write. It doubles with each further refusal.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
@@ -154,9 +154,10 @@ impl Room {
     pub fn note_refusal(&self, need: Need, error: &dyn std::fmt::Display) {
         let description = self.measure(need).unwrap_or_else(|| {
             format!(
-                "its disk refuses writes ({error}), and {} needs {} MiB and {MIN_INODES} inodes",
+                "its disk refuses writes ({error}), and {} needs {} MiB and {} inodes",
                 need.part,
-                need.mib()
+                need.mib(),
+                files::inodes_for(need.bytes)
             )
         });
         let pause = (2 * self.pause(need)).clamp(FIRST_PAUSE, LONGEST_PAUSE);
@@ -201,7 +202,10 @@ impl Room {
                 format!("{} MiB", free_bytes >> 20),
                 format!("{} MiB", need.mib()),
             ),
-            files::Lack::Inodes { free } => (format!("{free} inodes"), MIN_INODES.to_string()),
+            files::Lack::Inodes { free } => (
+                format!("{free} inodes"),
+                files::inodes_for(need.bytes).to_string(),
+            ),
         };
         Some(format!(
             "the disk of the data directory has only {left} left, and {} needs {needed}",

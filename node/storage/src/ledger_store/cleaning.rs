@@ -9,10 +9,11 @@ use std::io;
 use std::sync::Arc;
 
 use super::layers::SsTables;
-use super::rewrite::{TierWriter, at_low_priority, is_full};
+use super::rewrite::{TierWriter, at_low_priority};
 use super::sstable::{SsTable, SsTableIter, block_cache};
 use super::tier::Scan;
 use super::{LedgerStore, value_chunks};
+use crate::room::is_full;
 
 /// Whether cleaning may take processor time from jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

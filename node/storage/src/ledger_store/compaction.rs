@@ -20,10 +20,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::layers::SsTables;
-use super::rewrite::{TierWriter, at_low_priority, is_full, is_temporary};
+use super::rewrite::{TierWriter, at_low_priority, is_temporary};
 use super::sstable::SsTable;
 use super::{LedgerStore, value_chunks};
 use crate::files::free_bytes;
+use crate::room::is_full;
 
 /// Disk space that compaction leaves free for everything else, in bytes.
 const RESERVE: u64 = 512 << 20;

@@ -10,6 +10,7 @@ use super::flush::flush_bytes;
 use super::sstable::{RawPair, SsTable, SsTableWriter};
 use super::{LedgerStore, closed, is_damage, manifest};
 use crate::files::{is_unavailable, lacks_room};
+use crate::room::is_full;
 
 /// Space that a rewrite leaves to the log, in bytes.
 const LEFT_FREE: u64 = 8 << 20;
@@ -118,13 +119,6 @@ pub(super) fn is_temporary(error: &io::Error) -> bool {
         || is_full(error)
         || is_unavailable(error)
         || is_damage(error)
-}
-
-pub(super) fn is_full(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-    )
 }
 
 /// Calls `work` on a thread of the lowest priority. The calling thread keeps its priority, because

@@ -257,7 +257,8 @@ fn move_table(from: &Path, to: &Path) -> io::Result<()> {
     match fs::rename(from, to) {
         // The ledger's directory is a mount point.
         Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
-            copy_table(File::open(from)?, to)
+            // A part of a copy would only take room from the log.
+            copy_table(File::open(from)?, to).inspect_err(|_| drop(fs::remove_file(to)))
         }
         moved => moved,
     }

@@ -44,6 +44,9 @@ pub(super) struct WriteAhead {
     end: usize,
     /// Number of the last record of each file that the database may lack; 0 if there is none.
     last: [u64; 2],
+    /// The last record and its position, until it is on disk.
+    unsynced: (usize, Vec<u8>),
+    has_failed_sync: bool,
 }
 
 /// A record that was read.
@@ -75,6 +78,8 @@ impl WriteAhead {
             active: 0,
             end: 0,
             last: [0; 2],
+            unsynced: (0, Vec::new()),
+            has_failed_sync: false,
         }
     }
 
@@ -172,14 +177,25 @@ impl WriteAhead {
             self.end = 0;
         }
         self.files[self.active].write(self.end, &record)?;
-        self.end = (self.end + record.len()).next_multiple_of(ALIGNMENT);
+        let at = self.end;
+        self.end = (at + record.len()).next_multiple_of(ALIGNMENT);
         self.last[self.active] = number;
+        self.unsynced = (at, record);
         Ok(())
     }
 
-    /// Returns when the last record is on disk.
-    pub(super) fn sync(&self) -> io::Result<()> {
-        self.files[self.active].sync()
+    /// Returns when the last record is on disk. After a failure, the call can be repeated.
+    pub(super) fn sync(&mut self) -> io::Result<()> {
+        let file = &mut self.files[self.active];
+        // After a failed sync, only pages that are written again reach the disk.
+        if std::mem::replace(&mut self.has_failed_sync, true) {
+            let (at, record) = &self.unsynced;
+            file.write(*at, record)?;
+        }
+        file.sync()?;
+        self.has_failed_sync = false;
+        self.unsynced.1 = Vec::new();
+        Ok(())
     }
 }
 

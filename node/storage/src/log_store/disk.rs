@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write as _};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
@@ -208,7 +208,7 @@ impl Disk {
         // A killed process may have left writes that are not on disk, and the page table that sled
         // writes now will point to them.
         if path.join("db").try_exists()? {
-            File::open(path.join("db"))?.sync_data()?;
+            drop_cache(path)?;
         }
         settle_page_tables(path)?;
         let deadline = Instant::now() + LOCK_TIMEOUT;
@@ -319,9 +319,9 @@ impl Batch {
     }
 }
 
-/// Drops the file of a closed database from the kernel's cache. After a failed sync, the cache may
-/// have pages that it counts as written, although the disk lacks them.
-pub(super) fn drop_cache(path: &Path) -> io::Result<()> {
+/// Syncs the file of a closed database, and drops it from the kernel's cache. After a failed sync, the
+/// cache may have pages that it counts as written, although the disk lacks them.
+fn drop_cache(path: &Path) -> io::Result<()> {
     let file = File::open(path.join("db"))?;
     file.sync_data()?;
     #[cfg(target_os = "linux")]
@@ -407,8 +407,12 @@ fn settle_page_tables(path: &Path) -> io::Result<()> {
         if table.extension().is_none_or(|ext| ext != "generating") {
             continue;
         }
-        if is_complete(&fs::read(&table)?) {
-            File::open(&table)?.sync_all()?;
+        let content = fs::read(&table)?;
+        if is_complete(&content) {
+            // After a failed sync, only pages that are written again reach the disk.
+            let mut file = File::options().write(true).open(&table)?;
+            file.write_all(&content)?;
+            file.sync_all()?;
             fs::rename(&table, table.with_extension(""))?;
         } else {
             fs::remove_file(&table)?;

@@ -334,8 +334,8 @@ impl Writer {
 
         let synced = result.and_then(|has_changes| {
             if has_changes {
-                self.ahead.sync().or_else(|error| self.recover(error))?;
                 let room = &self.shared.room;
+                room.retry(need(0), || self.ahead.sync())?;
                 room.retry(need(0), || self.watermark.write(&self.behind.state))?;
                 self.shared.appends.since(started);
             }
@@ -515,10 +515,7 @@ impl Writer {
         let room = &self.shared.room;
         room.note_refusal(need, cause);
         room.wait(need)?;
-        let opened = room.retry(need, || {
-            disk::drop_cache(&self.shared.directory)?;
-            Error::split_full(open::open(&self.location))
-        });
+        let opened = room.retry(need, || Error::split_full(open::open(&self.location)));
         let mut opened = opened?.map_err(io::Error::other)?;
         if opened.behind.state != self.behind.state {
             return Err(io::Error::other(format!(
