@@ -39,6 +39,12 @@ async fn reply<T: DeserializeOwned>(channel: &mut Channel) -> Result<Result<T, S
     Ok(reply.map_err(|_| Error::Container("it has not answered in time".to_owned()))??)
 }
 
+/// Returns whether a read is worth a second try. One that does not keep its session live can begin
+/// while the session is being parked, and then ends with the container.
+pub(super) fn may_have_met_parking(error: &Error) -> bool {
+    is_observing() && matches!(error, Error::Container(_))
+}
+
 impl Sessions {
     /// Returns the node that has a session's container, or `None` if it is parked.
     ///
@@ -138,8 +144,11 @@ impl Sessions {
     /// # Errors
     /// Returns an error if its node cannot be reached.
     pub async fn status(&self, session: &Session) -> Result<Option<Status>, Error> {
-        self.query_host(session, &HostRequest::Warden(Call::Status))
-            .await
+        let request = HostRequest::Warden(Call::Status);
+        match self.query_host(session, &request).await {
+            Err(error) if may_have_met_parking(&error) => self.query_host(session, &request).await,
+            status => status,
+        }
     }
 
     /// Returns the commands of a session that are under way.

@@ -20,6 +20,7 @@ use quorun_warden::protocol::container::{
 };
 use rustix::io::Errno;
 
+use super::live::may_have_met_parking;
 use super::{BUSY_TIMEOUT, Sessions, User};
 use crate::archive::{Archive, Entry, damaged};
 use crate::error::Error;
@@ -106,6 +107,17 @@ impl Sessions {
     }
 
     async fn inspect(
+        &self,
+        place: Place<'_>,
+        action: FileAction,
+    ) -> Result<(Vec<FileInfo>, FileStream), Error> {
+        match self.inspect_once(place, action.clone()).await {
+            Err(error) if may_have_met_parking(&error) => self.inspect_once(place, action).await,
+            found => found,
+        }
+    }
+
+    async fn inspect_once(
         &self,
         place: Place<'_>,
         action: FileAction,
