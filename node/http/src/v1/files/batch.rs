@@ -61,7 +61,7 @@ pub async fn missing(
     responses((status = 200, description = "Stored", body = FileBatch,
         example = json!({ "files": [{ "name": "1.in", "sha256": "ab".repeat(32), "size": 20_000 }] }))),
     extensions(("x-problems" = json!([
-        "file-quota", "file-not-stored", "form-body", "older-nodes", "disk-full", "no-quorum", "unconfirmed", "node-failing",
+        "invalid-request", "file-quota", "file-not-stored", "form-body", "older-nodes", "disk-full", "no-quorum", "unconfirmed", "node-failing",
     ]))),
 )]
 pub async fn add_batch(
