@@ -65,9 +65,9 @@ pub async fn check(config: &Config) -> anyhow::Result<()> {
 /// Returns an error if the node cannot start, must not run, or its storage has failed.
 pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     quorun_warden::allocator::return_blocks_from(LARGE_BLOCK);
-    preflight::check(&config)?;
-    let routes = quorun_http::Routes::new(quorun_compat::apis());
     let data = config.settings.data.clone();
+    with_room(&data, &stop, || preflight::check(&config)).await?;
+    let routes = quorun_http::Routes::new(quorun_compat::apis());
     let directory = with_room(&data, &stop, || identity::lock(&data)).await?;
     if let Some(file) = &config.settings.audit_log {
         let open = || audit::open(file).with_context(|| format!("--audit-log {}", file.display()));

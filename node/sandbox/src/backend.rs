@@ -25,7 +25,7 @@ pub struct Driver {
     pub variants: &'static [Variant],
     /// Checks that the back end can be opened with these options. Returns what `quorun doctor` reports
     /// of it, or else the cause with its remedy.
-    pub examine: fn(&Options) -> Result<Vec<Finding>, String>,
+    pub examine: fn(&Options) -> io::Result<Vec<Finding>>,
     pub(crate) open: fn(&Options) -> Result<Box<dyn Backend>, StartError>,
 }
 
@@ -77,8 +77,8 @@ pub enum StartError {
     #[error("{0}")]
     InvalidOptions(String),
     /// This host cannot confine programs.
-    #[error("the native executor cannot run here: {0}")]
-    Unguarded(String),
+    #[error("the native executor cannot run here")]
+    Unguarded(#[source] io::Error),
     /// The data directory cannot be used.
     #[error("preparing the sandboxes below {directory}: {source}")]
     Directory {

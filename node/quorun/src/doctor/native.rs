@@ -16,7 +16,7 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
     let findings = match (quorun_sandbox::driver(options.executor).examine)(&options) {
         Ok(findings) => findings,
         Err(reason) => {
-            report.problem("guards", &reason, "");
+            report.problem("guards", &reason.to_string(), "");
             return Ok(());
         }
     };

@@ -53,7 +53,6 @@ pub fn check(config: &Config) -> anyhow::Result<()> {
 
     let driver = quorun_sandbox::driver(settings.executor);
     (driver.examine)(&config.sandbox_options(Labels::default()))
-        .map_err(anyhow::Error::msg)
         .with_context(|| format!("--executor {}", settings.executor.name()))?;
     // A member that has its place no longer uses --join.
     if settings.executor_only || identity::of_directory(&settings.data)?.is_none() {

@@ -71,6 +71,42 @@ async fn full_directory_makes_the_node_sick_until_it_has_room() {
     assert_eq!(cluster.client(1).run(&job).await["verdict"], "accepted");
 }
 
+#[test(needs = landlock().and(can_mount()))]
+async fn start_waits_for_room_in_a_full_directory() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::start(plan_with(&["bash"], &[], directory.path())).await;
+    let small = directory.path().join("small");
+    std::fs::create_dir(&small).unwrap();
+    let node = cluster.node(1);
+    let variable = ("TMPDIR".to_owned(), small.display().to_string());
+    node.settings().env.push(variable);
+
+    for (fill, cause) in [
+        ("head -c 48M /dev/zero > all", "less than 16 MiB are free"),
+        ("seq 2000 | xargs touch 2> /dev/null", "takes no more files"),
+    ] {
+        node.kill();
+        let mount = format!(
+            r#"exec unshare -Urm sh -c 'mount -t tmpfs -o size=48m,nr_inodes=2000 none "$TMPDIR" &&
+                (mkdir "$TMPDIR/filler" && cd "$TMPDIR/filler" && {fill}); exec "$@"' sh"#
+        );
+        node.settings().program = Some(program_behind(&mount, directory.path()));
+        node.start();
+        eventually(&format!("the node waits, and says {cause:?}"), async || {
+            node.assert_not_exited();
+            let log = node.log();
+            log.contains(cause).then_some(()).ok_or(log)
+        })
+        .await;
+
+        let (pid, small) = (node.pid().unwrap(), small.display());
+        std::fs::remove_dir_all(format!("/proc/{pid}/root{small}/filler")).unwrap();
+        eventually("the node is ready", async || node.ready().await).await;
+        let job = json!({ "language": "bash", "source": "echo served" });
+        assert_eq!(node.client().run(&job).await["stdout"], "served\n");
+    }
+}
+
 #[test(needs = landlock())]
 async fn removed_directory_loses_no_session_and_the_node_returns() {
     let directory = tempfile::tempdir().unwrap();

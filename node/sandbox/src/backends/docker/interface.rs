@@ -25,7 +25,11 @@ const CONTAINERS: Variant = Variant {
 pub(in crate::backends) const DRIVER: Driver = Driver {
     tools: Tools::Images,
     variants: &[CONTAINERS],
-    examine: |_| connection::check_settings().map(|()| Vec::new()),
+    examine: |_| {
+        connection::check_settings()
+            .map(|()| Vec::new())
+            .map_err(std::io::Error::other)
+    },
     open,
 };
 
