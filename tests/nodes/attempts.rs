@@ -53,6 +53,17 @@ async fn job_that_breaks_all_sandboxes_ends_and_makes_no_node_sick() {
 #[test]
 async fn tool_that_does_not_start_is_tried_on_other_nodes() {
     let cluster = Cluster::of_processes().await;
+    // A node passes a job on only to one that it knows to be ready, and a follower learns that later.
+    for id in cluster.ids() {
+        eventually("the node knows that all are ready", async || {
+            let seen = cluster.client(id).get("/v1/cluster").await.expect(200);
+            let nodes = seen["nodes"].as_array().unwrap();
+            let ready = nodes.iter().filter(|node| node["ready"] == true).count();
+            if ready == 3 { Ok(()) } else { Err(seen) }
+        })
+        .await;
+    }
+
     let mut lost = job("true");
     lost["env"] = json!({ "PATH": "/nowhere" });
     let done = cluster.client(1).run(&lost).await;
