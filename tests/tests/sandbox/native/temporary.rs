@@ -99,7 +99,8 @@ async fn start_waits_for_room_in_a_full_directory() {
         })
         .await;
 
-        let (pid, small) = (node.pid().unwrap(), small.display());
+        let pid = node.pid().unwrap();
+        let small = small.display();
         std::fs::remove_dir_all(format!("/proc/{pid}/root{small}/filler")).unwrap();
         eventually("the node is ready", async || node.ready().await).await;
         let job = json!({ "language": "bash", "source": "echo served" });
