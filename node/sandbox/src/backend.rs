@@ -89,6 +89,23 @@ pub enum StartError {
     },
 }
 
+/// Lack of room in `TMPDIR` at the start. The room that it names has the node's own files, and what
+/// must stay free for the node to take work.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{0}. A native node needs 32 MiB and 512 inodes in {directory}, and with the caches of Go and NumPy 512 MiB and 8,192 inodes. \
+     Free them, or set TMPDIR",
+    directory = std::env::temp_dir().display()
+)]
+pub struct FullTemporary(String);
+
+impl FullTemporary {
+    /// Returns it as the error of a full disk.
+    pub(crate) fn error(cause: impl std::fmt::Display) -> io::Error {
+        io::Error::new(io::ErrorKind::StorageFull, Self(cause.to_string()))
+    }
+}
+
 /// Abilities of an open back end. The default declares nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Declaration {

@@ -61,7 +61,9 @@ pub fn check_directory(directory: &Path) -> Result<(), String> {
         return Err(format!("TMPDIR is full: less than {least_mb} MiB are free"));
     }
     if found.f_files > 0 && found.f_favail < LEAST_FREE_FILES {
-        return Err("TMPDIR is full: its file system takes no more files".to_owned());
+        return Err(format!(
+            "TMPDIR is full: fewer than {LEAST_FREE_FILES} inodes are free"
+        ));
     }
     Ok(())
 }

@@ -1,6 +1,10 @@
 //! `TMPDIR` belongs to the node: no program is blamed if it is full or gone.
 
+use std::path::{Path, PathBuf};
+
 use quorun_harness::landlock;
+use quorun_tests::node::Node;
+use quorun_tests::shim::{Lack, Shim};
 use quorun_tests::toolchains::program_behind;
 use quorun_tests::{Client, Cluster, eventually};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -71,41 +75,101 @@ async fn full_directory_makes_the_node_sick_until_it_has_room() {
     assert_eq!(cluster.client(1).run(&job).await["verdict"], "accepted");
 }
 
-#[test(needs = landlock().and(can_mount()))]
-async fn start_waits_for_room_in_a_full_directory() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(plan_with(&["bash"], &[], directory.path())).await;
-    let small = directory.path().join("small");
+/// Waits until a node that starts names the room that it needs. Returns it in MiB and inodes.
+async fn named_room(node: &Node, log_offset: usize) -> (u64, u64) {
+    let line = eventually("the node waits, and names its need", async || {
+        node.assert_not_exited();
+        let log = node.log().split_off(log_offset);
+        let line = log.lines().find(|line| line.contains("the start waits"));
+        line.map(str::to_owned).ok_or_else(|| log.clone())
+    })
+    .await;
+    assert!(line.contains("TMPDIR"), "{line}");
+    let (_, need) = line.split_once(" needs ").unwrap();
+    let mut numbers = need.split(' ').filter_map(|word| word.parse().ok());
+    (numbers.next().unwrap(), numbers.next().unwrap())
+}
+
+async fn assert_serves(node: &mut Node) {
+    eventually("the node is ready", async || node.ready().await).await;
+    let job = json!({ "language": "bash", "source": "echo served" });
+    assert_eq!(node.client().run(&job).await["stdout"], "served\n");
+}
+
+/// Returns a stopped node whose `TMPDIR` is the returned directory.
+async fn stopped_node(directory: &Path) -> (Cluster, PathBuf) {
+    let mut cluster = Cluster::start(plan_with(&["bash"], &[], directory)).await;
+    let small = directory.join("small");
     std::fs::create_dir(&small).unwrap();
     let node = cluster.node(1);
+    node.kill();
     let variable = ("TMPDIR".to_owned(), small.display().to_string());
     node.settings().env.push(variable);
+    (cluster, small)
+}
 
-    for (fill, cause) in [
-        ("head -c 48M /dev/zero > all", "less than 16 MiB are free"),
-        ("seq 2000 | xargs touch 2> /dev/null", "takes no more files"),
+#[test(needs = landlock().and(can_mount()))]
+async fn start_waits_for_just_the_room_that_it_names() {
+    let directory = tempfile::tempdir().unwrap();
+    let (mut cluster, small) = stopped_node(directory.path()).await;
+    let node = cluster.node(1);
+
+    for (lacks_blocks, fill) in [
+        (
+            true,
+            "for n in $(seq 48); do head -c 1M /dev/zero > $n; done",
+        ),
+        (false, "seq 2000 | xargs touch"),
     ] {
-        node.kill();
         let mount = format!(
             r#"exec unshare -Urm sh -c 'mount -t tmpfs -o size=48m,nr_inodes=2000 none "$TMPDIR" &&
-                (mkdir "$TMPDIR/filler" && cd "$TMPDIR/filler" && {fill}); exec "$@"' sh"#
+                (cd "$TMPDIR" && {fill}) 2> /dev/null; exec "$@"' sh"#
         );
         node.settings().program = Some(program_behind(&mount, directory.path()));
+        let log_offset = node.log().len();
         node.start();
-        eventually(&format!("the node waits, and says {cause:?}"), async || {
-            node.assert_not_exited();
-            let log = node.log();
-            log.contains(cause).then_some(()).ok_or(log)
-        })
-        .await;
+        let (mib, inodes) = named_room(node, log_offset).await;
 
-        let pid = node.pid().unwrap();
-        let small = small.display();
-        std::fs::remove_dir_all(format!("/proc/{pid}/root{small}/filler")).unwrap();
-        eventually("the node is ready", async || node.ready().await).await;
-        let job = json!({ "language": "bash", "source": "echo served" });
-        assert_eq!(node.client().run(&job).await["stdout"], "served\n");
+        let (pid, small) = (node.pid().unwrap(), small.display());
+        for number in 1..=if lacks_blocks { mib } else { inodes } {
+            std::fs::remove_file(format!("/proc/{pid}/root{small}/{number}")).unwrap();
+        }
+        assert_serves(node).await;
+        node.kill();
     }
+}
+
+#[test(needs = landlock())]
+async fn start_waits_for_a_quota_that_the_free_space_does_not_show() {
+    let directory = tempfile::tempdir().unwrap();
+    let (mut cluster, small) = stopped_node(directory.path()).await;
+    let node = cluster.node(1);
+    let shim = Shim::new(&small.with_extension("shim"), &small);
+    node.settings().env.extend(shim.env());
+
+    for lack in Lack::ALL {
+        shim.lack(lack, 0, u32::MAX);
+        let log_offset = node.log().len();
+        node.start();
+        named_room(node, log_offset).await;
+        shim.lack(lack, 0, 0);
+        assert_serves(node).await;
+        node.kill();
+    }
+}
+
+#[test(needs = landlock().and(can_mount()))]
+async fn start_does_not_wait_for_a_small_directory_that_is_read_only() {
+    let directory = tempfile::tempdir().unwrap();
+    let (mut cluster, _) = stopped_node(directory.path()).await;
+    let node = cluster.node(1);
+    let mount =
+        r#"exec unshare -Urm sh -c 'mount -t tmpfs -o size=8m,ro none "$TMPDIR" && exec "$@"' sh"#;
+    node.settings().program = Some(program_behind(mount, directory.path()));
+    node.start();
+    assert!(!node.ends().await.success());
+    let log = node.log();
+    assert!(log.contains("Read-only file system"), "{log}");
 }
 
 #[test(needs = landlock())]

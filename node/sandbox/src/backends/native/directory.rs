@@ -30,7 +30,7 @@ impl OwnDirectory {
         let lock = File::open(&unlocked)?;
         lock.try_lock()?;
         let path = parent.join(name);
-        fs::rename(&unlocked, &path)?;
+        fs::rename(&unlocked, &path).inspect_err(|_| drop(fs::remove_dir(&unlocked)))?;
         Ok(Self { path, lock })
     }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use async_trait::async_trait;
 use quorun_languages::Family;
 use quorun_model::{Capabilities, Capability, Language, Limits};
-use quorun_warden::protocol::native::{FOR_JOBS, FOR_SESSION, Isolation, check_directory};
+use quorun_warden::protocol::native::{FOR_JOBS, FOR_SESSION, Isolation};
 
 use super::{Native, Proof};
 use crate::backend::{
@@ -48,7 +48,7 @@ pub(in crate::backends) const DRIVER: Driver = Driver {
 };
 
 fn open(options: &Options) -> Result<Box<dyn Backend>, StartError> {
-    let (native, proof) = prove(options).map_err(StartError::Unguarded)?;
+    let (native, proof) = Native::new(options).map_err(StartError::Unguarded)?;
     tracing::info!(
         isolation = proof.isolation.name(),
         landlock = proof.landlock,
@@ -64,25 +64,9 @@ fn open(options: &Options) -> Result<Box<dyn Backend>, StartError> {
     Ok(Box::new(native))
 }
 
-/// Sets up the sandboxes and proves their guards. If `TMPDIR` is full, a failure says nothing about
-/// the host, and is reported as a full disk, on which a node's start waits.
-fn prove(options: &Options) -> io::Result<(Native, Proof)> {
-    let directory = std::env::temp_dir();
-    // Room can come or go during the proof.
-    let room_before = check_directory(&directory);
-    let proved = Native::new(options);
-    if !matches!(&proved, Ok((_, proof)) if proof.obstacle.is_none())
-        && directory.is_dir()
-        && let Err(lack) = room_before.and_then(|()| check_directory(&directory))
-    {
-        return Err(io::Error::new(io::ErrorKind::StorageFull, lack));
-    }
-    proved.map_err(io::Error::other)
-}
-
 /// Tries each guard, as a node does when it starts.
 fn examine(options: &Options) -> io::Result<Vec<Finding>> {
-    let (_, proof) = prove(options)?;
+    let (_, proof) = Native::new(options)?;
     let isolation = proof.isolation.name();
     let landlock = proof.landlock;
     let mut findings = vec![Finding::Good {

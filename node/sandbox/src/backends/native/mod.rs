@@ -23,6 +23,7 @@ use self::supplies::Supplies;
 use self::toolchains::Toolchains;
 use super::host::children::Children;
 use super::host::trees;
+use crate::backend::FullTemporary;
 use crate::options::Options;
 use crate::warden;
 
@@ -73,12 +74,11 @@ struct State {
 }
 
 impl Native {
-    fn new(options: &Options) -> Result<(Self, Proof), String> {
+    fn new(options: &Options) -> io::Result<(Self, Proof)> {
         let parent = std::env::temp_dir();
-        let unusable = |error| unusable(&error);
         let directory = OwnDirectory::create(&parent).map_err(unusable)?;
         let program = warden::install(&directory.path.join("warden")).map_err(unusable)?;
-        let toolchains = Toolchains::find(options)?;
+        let toolchains = Toolchains::find(options).map_err(io::Error::other)?;
         let mut supplies = None;
         if !has_hooks() {
             let own = supplies.insert(Supplies::new(
@@ -104,6 +104,7 @@ impl Native {
             }),
         };
 
+        let room_before = check_directory(&parent);
         let mut proved = native.prove();
         let mut obstacle = None;
         if let (Err(error), None) = (&proved, options.native_isolation) {
@@ -111,8 +112,14 @@ impl Native {
             native.isolation = Isolation::Landlock;
             proved = native.prove();
         }
+        // On a full disk, a failed proof says nothing about the host. Room can come or go meanwhile.
+        if proved.is_err() || obstacle.is_some() {
+            room_before
+                .and_then(|()| check_directory(&parent))
+                .map_err(FullTemporary::error)?;
+        }
         let proof = Proof {
-            landlock: proved.map_err(|error| error.to_string())?,
+            landlock: proved?,
             isolation: native.isolation,
             obstacle,
         };
@@ -139,7 +146,7 @@ impl Native {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
         let proof = warden::spawn(|| command.spawn());
-        finish_proof(proof.map_err(|error| io::Error::other(unusable(&error)))?)
+        finish_proof(proof.map_err(unusable)?)
     }
 
     /// Returns the command of a supervisor.
@@ -212,11 +219,14 @@ impl Native {
     }
 }
 
-fn unusable(error: &io::Error) -> String {
-    format!(
+fn unusable(error: io::Error) -> io::Error {
+    if let io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded = error.kind() {
+        return FullTemporary::error(error);
+    }
+    io::Error::other(format!(
         "sandboxes cannot be made in {}: {error}. Set TMPDIR to a writable directory that is not mounted with noexec",
         std::env::temp_dir().display()
-    )
+    ))
 }
 
 /// Waits for the end of the proof, which prints only a few lines. Returns its stdout.
