@@ -110,7 +110,7 @@ inside cargo test --quiet --offline --locked --package quorun-warden --target "$
 
 say "the tests of pauses, under an emulated kernel"
 tests=$(inside cargo test --offline --locked --package quorun-warden --bin quorun-warden --target "$TARGET" --no-run \
-    --message-format json | sed -n 's/.*"executable":"\([^"]*\/deps\/[^"]*\)".*/\1/p')
+    --message-format json | sed -n 's/.*"test":true},.*"executable":"\([^"]*\)".*/\1/p')
 # shellcheck disable=SC2016
 inside sh -ec '
     cd /build

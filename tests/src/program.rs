@@ -71,10 +71,10 @@ pub fn command_of(program: &Path) -> Command {
 pub fn profile_dir() -> PathBuf {
     let own = std::env::current_exe().expect("the path of the running test");
     let directory = own.parent().unwrap_or(&own);
-    match directory.file_name() {
-        Some(name) if name == "deps" => directory.parent().unwrap_or(directory).to_path_buf(),
-        _ => directory.to_path_buf(),
-    }
+    // A test is in PROFILE/build/PACKAGE/HASH/out, and a binary in PROFILE.
+    let levels = if directory.ends_with("out") { 4 } else { 0 };
+    let profile = directory.ancestors().nth(levels);
+    profile.unwrap_or(directory).to_path_buf()
 }
 
 /// Builds the program, unless another process of the same run of nextest has done so.
@@ -136,4 +136,15 @@ fn build(directory: &Path) {
     }
     let status = command.status().expect("start cargo");
     assert!(status.success(), "building quorun: {status}");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn profile_is_the_directory_in_which_cargo_builds() {
+        let profile = profile_dir();
+        assert!(profile.join("build/quorun-tests").is_dir(), "{profile:?}");
+    }
 }

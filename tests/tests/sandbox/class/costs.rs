@@ -90,7 +90,7 @@ async fn hidden_tests_of_cargo_reuse_the_visible_build() {
     let own = r#"std::arch::global_asm!(".data", ".globl NAMES", "NAMES: .incbin \"__quorun__/test_files\"", ".byte 0");
         extern "C" { static NAMES: std::ffi::c_char; }
         pub fn names() -> &'static str { unsafe { std::ffi::CStr::from_ptr(&NAMES) }.to_str().unwrap() }"#;
-    let spoiling = r#"#[test] fn a() { std::process::Command::new("sh").args(["-c", "echo | tee target/debug/deps/*.rlib"]).status().unwrap(); }"#;
+    let spoiling = r#"#[test] fn a() { std::process::Command::new("sh").args(["-c", "echo | tee $(find target -name '*.rlib')"]).status().unwrap(); }"#;
     let hidden = r#"#[test] fn b() {} #[test] fn secret() { assert!(!solution::names().contains("secret")) }"#;
     check_reuse(
         "rust",
