@@ -130,7 +130,8 @@ async fn start_waits_for_just_the_room_that_it_names() {
         node.start();
         let (mib, inodes) = named_room(node, log_offset).await;
 
-        let (pid, small) = (node.pid().unwrap(), small.display());
+        let pid = node.pid().unwrap();
+        let small = small.display();
         for number in 1..=if lacks_blocks { mib } else { inodes } {
             std::fs::remove_file(format!("/proc/{pid}/root{small}/{number}")).unwrap();
         }
